@@ -5,25 +5,34 @@ use std::{io, net::SocketAddr, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_adapter::Connection;
-use sublet_base::{history::Outcome, phase::OnFailure, reach::Reach, ssh};
+use sublet_base::{
+    history::{Outcome, Role},
+    phase::OnFailure,
+    reach::Reach,
+    ssh,
+};
 use sublet_core::{
     EngineError,
     error::Kind,
-    guest::SshError,
-    guest::inspect::{Finding, inspect},
+    guest::{
+        SshError,
+        inspect::{Finding, inspect},
+    },
 };
 use sublet_market::{
-    Access, AccessState, DeclineCode, LeaseState, Manifest, REMADE, TradeRequest, TradeResponse,
-    TunnelTarget, limits::SSH_PORT, manifest::is_own,
+    Access, LeaseState, Manifest, REMADE, TunnelTarget,
+    limits::SSH_PORT,
+    manifest::{check_host_name, is_own},
 };
 use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
 use tokio::io::AsyncReadExt as _;
 
-use super::{
+use crate::{
     Buyer,
+    connections::place::place_of,
     hooks::Unusable,
-    machine_report::Word,
+    machine_report::Report,
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
@@ -47,7 +56,7 @@ enum Route {
     Direct(SocketAddr),
 }
 
-/// What is known of a machine besides what a look has shown. A first boot may last until `booted_by`.
+/// What is known of a machine besides what a poll has shown. A first boot may last until `booted_by`.
 fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64, booted_by: u64) -> Known {
     let boots =
         matches!(trouble, Some(Trouble::Unseen(_))) && is_first_boot_with_set_up(purchase) && now < booted_by;
@@ -67,30 +76,30 @@ impl Buyer {
         let lease = self.core.store.get::<ChainLease>(id.as_slice())?;
         let node = lease.as_ref().and_then(ChainLease::provider_node);
         let (Some(lease), Some(node)) = (lease, node) else { return Ok(JobEnd::Later(FIRST_PAUSE)) };
-        let purchase = self.purchase_of(id)?;
-        let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
+        let purchase = self.purchases.get(id)?;
+        let report = self.checked(node, &lease, self.purchases.ask_state(&purchase, node).await).await?;
         if purchase.adopted
             && !purchase.reached
-            && matches!(&word, Word::Runs(access) if *access == sublet_market::storage::access())
+            && matches!(&report, Report::Runs(access) if *access == sublet_market::storage::access())
         {
             return self.note_storage(id).map(|()| JobEnd::Done);
         }
-        if !matches!(word, Word::Runs(_))
+        if !matches!(report, Report::Runs(_))
             && !purchase.pooled
-            && ((word.has_left() && self.handovers.recall(self, id)?)
+            && ((report.has_left() && self.handovers.recall(self, id)?)
                 || self.handovers.is_moving(self, id)?)
         {
             // Where it is, is the other lease's matter.
             self.machines.note_away(id);
             return Ok(JobEnd::Later(FIRST_PAUSE));
         }
-        if let (LeaseState::Opened, Some(_), Word::DoesNotRun(why)) =
-            (lease.view.state, purchase.manifest.migrate_from, &word)
+        if let (LeaseState::Opened, Some(_), Report::DoesNotRun(why)) =
+            (lease.view.state, purchase.manifest.migrate_from, &report)
             && purchase.trouble.as_ref() != Some(why)
         {
-            self.update(id, |p| p.trouble = Some(why.clone()))?;
+            self.purchases.update(id, |p| p.trouble = Some(why.clone()))?;
         }
-        if lease.view.state == LeaseState::Opened && !matches!(word, Word::Runs(_)) {
+        if lease.view.state == LeaseState::Opened && !matches!(report, Report::Runs(_)) {
             // Nobody pays for it yet, so nothing is wrong.
             if self.core.now() > purchase.settled_at.saturating_add(EXPECTED_FOR) {
                 return Ok(JobEnd::Later(FIRST_PAUSE));
@@ -98,14 +107,14 @@ impl Buyer {
             tokio::time::sleep(ASK_EVERY).await;
             return Ok(JobEnd::Later(Duration::ZERO));
         }
-        self.repeat_power(id, node, &word).await?;
-        self.repeat_withdrawals(&purchase, node).await;
+        self.repeat_power(id, node, &report).await?;
+        self.ports.repeat_withdrawals(&purchase, node).await;
         let (access, trouble) = if purchase.stopped {
             // A top-up prolongs it.
             Box::pin(self.send_stop_notice(id, node)).await?;
-            (None, trouble_of_stopped(word))
+            (None, trouble_of_stopped(report))
         } else {
-            self.look(&purchase, node, word).await
+            self.poll(&purchase, node, report).await
         };
         let newest = self.core.store.get::<Purchase>(id.as_slice())?;
         if newest.is_none_or(|newest| newest.stopped != purchase.stopped) {
@@ -114,9 +123,10 @@ impl Buyer {
         }
         let well = trouble.is_none();
         if well && !purchase.stopped && !purchase.reached && purchase.policy.on_failure != OnFailure::Keep {
-            self.note_provider(lease.view.provider, node, Outcome::Worked, self.core.now());
+            let now = self.core.now();
+            self.core.partners.note(Role::Provider, lease.view.provider, node, Outcome::Worked, now);
         }
-        self.note_look(&purchase, &lease, access.clone(), trouble)?;
+        self.note_poll(&purchase, &lease, access.clone(), trouble)?;
         if !well {
             return Ok(JobEnd::Later(FIRST_PAUSE));
         }
@@ -128,17 +138,19 @@ impl Buyer {
     }
 
     /// Records what a poll of a machine has shown.
-    fn note_look(
+    fn note_poll(
         &self,
         purchase: &Purchase,
         lease: &ChainLease,
         access: Option<Access>,
         trouble: Option<Trouble>,
     ) -> Result<(), EngineError> {
-        let (id, now, well) = (purchase.id, self.core.now(), trouble.is_none());
+        let id = purchase.id;
+        let now = self.core.now();
+        let well = trouble.is_none();
         let text = trouble.as_ref().map(|trouble| trouble.text().to_owned());
         let booted_by = lease.started_at().unwrap_or(now).saturating_add(self.machines.first_boot());
-        self.machines.note_look(id, known(purchase, trouble.as_ref(), now, booted_by), trouble);
+        self.machines.note_poll(id, known(purchase, trouble.as_ref(), now, booted_by), trouble);
         if !well && purchase.trouble.is_none() {
             // Its provider may have ended the lease.
             self.core.chain.take_hint();
@@ -147,7 +159,7 @@ impl Buyer {
         if remade {
             tracing::warn!(lease = %id, "{REMADE}");
         }
-        self.update(id, |p| {
+        self.purchases.update(id, |p| {
             p.access = access;
             p.reached |= well && !p.stopped;
             p.remade |= remade;
@@ -172,27 +184,27 @@ impl Buyer {
         self.handovers.waits_for(self, purchase)
     }
 
-    /// The word of a provider, as far as the host of a machine that it sublets bears it out. Fails by this node's own faults.
-    async fn checked(&self, node: B256, lease: &ChainLease, word: Word) -> Result<Word, EngineError> {
-        let Word::Runs(access) = &word else { return Ok(word) };
+    /// The report of a provider, as far as the host of a machine that it sublets bears it out. Fails by this node's own faults.
+    async fn checked(&self, node: B256, lease: &ChainLease, report: Report) -> Result<Report, EngineError> {
+        let Report::Runs(access) = &report else { return Ok(report) };
         match Box::pin(self.tunnels.check_access(node, lease, access)).await {
-            Ok(()) => Ok(word),
-            Err(error) if error.kind() == Kind::Invalid => Ok(Word::DoesNotRun(error.to_string())),
+            Ok(()) => Ok(report),
+            Err(error) if error.kind() == Kind::Invalid => Ok(Report::DoesNotRun(error.to_string())),
             Err(error) if error.kind() == Kind::Unavailable => {
-                Ok(Word::None { why: error.to_string(), answered: true })
+                Ok(Report::None { why: error.to_string(), answered: true })
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Where a machine is, as far as the services accept its provider's word.
+    /// Where a machine is, as far as the services accept its provider's report.
     pub(super) async fn admitted(
         &self,
         purchase: &Purchase,
         node: B256,
         mut access: Access,
     ) -> Result<Access, Trouble> {
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             access = hook.admit_machine(self, purchase, node, access).await.map_err(|why| match why {
                 Unusable::NotYet(why) => Trouble::Unseen(why),
                 Unusable::Locked(why) => Trouble::Locked(why),
@@ -203,16 +215,21 @@ impl Buyer {
     }
 
     /// Where the machine is, if that is known, and what is wrong with it.
-    async fn look(&self, purchase: &Purchase, node: B256, word: Word) -> (Option<Access>, Option<Trouble>) {
-        let looks = purchase.policy.on_failure != OnFailure::Keep;
-        match word {
-            Word::DoesNotRun(why) => (None, Some(Trouble::Gone(why))),
-            Word::Runs(access) => {
+    async fn poll(
+        &self,
+        purchase: &Purchase,
+        node: B256,
+        report: Report,
+    ) -> (Option<Access>, Option<Trouble>) {
+        let probes = purchase.policy.on_failure != OnFailure::Keep;
+        match report {
+            Report::DoesNotRun(why) => (None, Some(Trouble::Gone(why))),
+            Report::Runs(access) => {
                 let access = match self.admitted(purchase, node, access).await {
                     Ok(access) => access,
                     Err(trouble) => return (None, Some(trouble)),
                 };
-                let place = self.place_of(&access, self.reach_of(node).await).await;
+                let place = place_of(&access, self.connections.reach_of(node).await).await;
                 let tunnel = self.tunnels.open(purchase.id, TunnelTarget::Port(SSH_PORT)).await;
                 let (route, access) = match (tunnel, place) {
                     (Ok(stream), Ok(_)) => (Route::Tunnel(stream), access),
@@ -222,26 +239,27 @@ impl Buyer {
                         (Route::Tunnel(stream), Access { host, port: SSH_PORT, ..access })
                     }
                     (Err(_), Ok(place)) => (Route::Direct(place), access),
-                    (Err(_), Err(why)) => return (None, Some(Trouble::Unseen(why))),
+                    (Err(_), Err(why)) => return (None, Some(Trouble::Unseen(why.to_string()))),
                 };
-                let trouble = if looks { self.look_at(purchase, &access, route).await.err() } else { None };
+                let trouble = if probes { self.probe(purchase, &access, route).await.err() } else { None };
                 (Some(access), trouble)
             }
-            Word::None { why, answered } => {
+            Report::None { why, answered } => {
                 let Some(access) = purchase.access.clone() else {
-                    let gone = answered || self.hears_others(node, Reach::Everywhere).await;
+                    let gone = answered || self.connections.hears_others(node, Reach::Everywhere).await;
                     return (None, Some(if gone { Trouble::Gone(why) } else { Trouble::Absent(why) }));
                 };
-                if !looks {
+                if !probes {
                     return (Some(access), None);
                 }
                 // Where this node was let in before it may look again, with the provider or without it.
-                let trouble = match self.place_of(&access, Reach::Host).await {
+                let trouble = match place_of(&access, Reach::Host).await {
                     Err(lost) => Some(Trouble::Absent(format!("{lost}; {why}"))),
-                    Ok(place) => match self.look_at(purchase, &access, Route::Direct(place)).await {
+                    Ok(place) => match self.probe(purchase, &access, Route::Direct(place)).await {
                         Err(Trouble::Unseen(seen)) => {
                             let why = format!("{seen}; {why}");
-                            let gone = answered || self.hears_others(node, Reach::of(place.ip())).await;
+                            let gone =
+                                answered || self.connections.hears_others(node, Reach::of(place.ip())).await;
                             Some(if gone { Trouble::Gone(why) } else { Trouble::Absent(why) })
                         }
                         seen => seen.err(),
@@ -253,15 +271,16 @@ impl Buyer {
     }
 
     /// Whether the machine is there, and is what is paid for. `route` leads to where `access` says that it is.
-    async fn look_at(&self, purchase: &Purchase, access: &Access, route: Route) -> Result<(), Trouble> {
-        let (greeting, direct) = match route {
-            Route::Tunnel(stream) => (greeted(async { Ok(stream) }, access).await, None),
-            Route::Direct(place) => (greeted(self.core.ssh.connect(place), access).await, Some(place)),
+    async fn probe(&self, purchase: &Purchase, access: &Access, route: Route) -> Result<(), Trouble> {
+        let direct = match route {
+            Route::Tunnel(stream) => greeted(async { Ok(stream) }, access).await.map(|()| None)?,
+            Route::Direct(place) => {
+                greeted(self.core.ssh.connect(place), access).await.map(|()| Some(place))?
+            }
         };
-        greeting.map_err(Trouble::Unseen)?;
         if !purchase.reached {
             // Its owner need not wait until it was looked into.
-            let noted = self.update(purchase.id, |p| {
+            let noted = self.purchases.update(purchase.id, |p| {
                 if p.stopped == purchase.stopped {
                     p.access = Some(access.clone());
                 }
@@ -299,30 +318,6 @@ impl Buyer {
         }
     }
 
-    /// What the provider says of the machine.
-    pub async fn ask_state(&self, purchase: &Purchase, node: B256) -> Word {
-        let question = TradeRequest::Access { lease: purchase.id };
-        match self.core.p2p.request(node, Vec::new(), question).await {
-            Ok(TradeResponse::Access(AccessState::Ready(access))) => Word::Runs(access),
-            Ok(TradeResponse::Access(AccessState::Pending { state })) => {
-                Word::DoesNotRun(format!("the provider says: {state}"))
-            }
-            Ok(TradeResponse::Access(AccessState::Gone { reason })) => {
-                Word::DoesNotRun(format!("the provider says that the lease is over: {reason}"))
-            }
-            Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => {
-                Word::None { why: format!("the provider cannot tell now: {}", no.detail), answered: true }
-            }
-            Ok(TradeResponse::Declined(no)) => {
-                // A home whose node key was replaced is not the one that the bid names.
-                let answered = purchase.bid.order.node == self.core.node;
-                Word::None { why: format!("the provider gives no access: {}", no.detail), answered }
-            }
-            Ok(_) => Word::None { why: "the provider's answer is invalid".to_owned(), answered: true },
-            Err(error) => Word::None { why: format!("cannot reach the provider: {error}"), answered: false },
-        }
-    }
-
     /// Counts the machines that are not well, and names each in the log once.
     pub(super) fn warn_of_machines(&self) {
         let (count, news) = self.machines.count_ill();
@@ -332,26 +327,39 @@ impl Buyer {
         }
     }
 
-    /// For how many seconds a machine has been gone by its provider's doing, and how that shows.
-    pub fn missed(&self, id: B256) -> Option<(u64, String)> {
-        self.machines.missed(&id)
-    }
-
-    /// Whether a lease's machine is down for a migration.
-    pub fn is_migrating(&self, id: B256) -> bool {
-        self.machines.is_away(id)
-    }
-
     /// What the owner of a lease should know of its machine now, and can do.
     pub fn machine_warning(&self, id: B256) -> Option<String> {
         let purchase = self.core.store.get::<Purchase>(id.as_slice()).ok().flatten();
         let waits = purchase.map_or(0, |one| one.claim_by.saturating_sub(self.core.now()));
-        match self.machines.missed(&id).filter(|_| waits > 0) {
+        match self.machines.missed(id).filter(|_| waits > 0) {
             None => self.machines.warning(id),
             Some((seconds, why)) => Some(format!(
                 "the machine is gone since {seconds} s: {why}; the lease is kept for up to {waits} s more, until validators have \
                  attested the outage and its rent is credited. End it now, without the credit, with `sublet lease reject {id}`"
             )),
+        }
+    }
+
+    /// Records that an adopted lease is for storage.
+    fn note_storage(&self, id: B256) -> Result<(), EngineError> {
+        self.machines.forget(&id);
+        self.purchases.update(id, |purchase| {
+            (purchase.spec.unit, purchase.trouble) = (sublet_market::storage::UNIT, None);
+            purchase.manifest.hostname = Some(format!("storage-{}", alloy_primitives::hex::encode(&id[..3])));
+        })
+    }
+
+    /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.
+    async fn learn_name(&self, id: B256, access: &Access) -> Result<(), EngineError> {
+        let said = self.connections.guest_at(id, access.clone()).run("cat /proc/sys/kernel/hostname").await;
+        match said.map(|name| name.trim().to_owned()) {
+            Ok(name) if check_host_name(&name).is_ok() => {
+                self.purchases.update(id, |p| p.manifest.hostname = Some(name))
+            }
+            other => {
+                tracing::debug!(lease = %id, ?other, "an adopted machine has not told its name");
+                Ok(())
+            }
         }
     }
 }
@@ -376,7 +384,7 @@ fn starts_as_its_owner_wrote(Purchase { manifest, policy, .. }: &Purchase) -> bo
 async fn greeted(
     stream: impl Future<Output = io::Result<Connection>>,
     access: &Access,
-) -> Result<(), String> {
+) -> Result<(), Trouble> {
     let named = format!("{}:{}", access.host, access.port);
     let look = async {
         let mut stream = stream.await?;
@@ -384,12 +392,12 @@ async fn greeted(
         stream.read_exact(&mut said).await?;
         Ok::<_, io::Error>(said)
     };
-    match tokio::time::timeout(GREETING_LIMIT, look).await {
-        Ok(Ok(said)) if said == *GREETING => Ok(()),
-        Ok(Ok(_)) => Err(format!("not an ssh server at {named}")),
-        Ok(Err(error)) => Err(format!("the machine does not answer at {named}: {error}")),
-        Err(_) => Err(format!("no SSH banner from {named} within {} s", GREETING_LIMIT.as_secs())),
-    }
+    Err(Trouble::Unseen(match tokio::time::timeout(GREETING_LIMIT, look).await {
+        Ok(Ok(said)) if said == *GREETING => return Ok(()),
+        Ok(Ok(_)) => format!("not an ssh server at {named}"),
+        Ok(Err(error)) => format!("the machine does not answer at {named}: {error}"),
+        Err(_) => format!("no SSH banner from {named} within {} s", GREETING_LIMIT.as_secs()),
+    }))
 }
 
 #[cfg(test)]
@@ -399,7 +407,7 @@ mod tests {
     use super::*;
     use sublet_core::guest::SshClient as _;
 
-    async fn greeted(place: SocketAddr) -> Result<(), String> {
+    async fn greeted(place: SocketAddr) -> Result<(), Trouble> {
         let (user, host_key) = (String::new(), String::new());
         let ssh = sublet_core::guest::Russh::new(sublet_base::home::Home::new("unused"));
         super::greeted(
@@ -436,10 +444,10 @@ mod tests {
     async fn only_an_ssh_server_counts_as_a_machine() {
         assert_eq!(greeted(served(b"SSH-2.0-dropbear\r\n").await).await, Ok(()));
         let other = greeted(served(b"HTTP/1.1 400\r\n").await).await.unwrap_err();
-        assert!(other.contains("not an ssh server"), "{other}");
+        assert!(other.text().contains("not an ssh server"), "{other:?}");
         let short = greeted(served(b"SS").await).await.unwrap_err();
-        assert!(short.contains("does not answer"), "{short}");
+        assert!(short.text().contains("does not answer"), "{short:?}");
         let gone = SocketAddr::from(([127, 0, 0, 1], 1));
-        assert!(greeted(gone).await.unwrap_err().contains("does not answer"));
+        assert!(greeted(gone).await.unwrap_err().text().contains("does not answer"));
     }
 }

@@ -1,27 +1,42 @@
 //! Whom to ask next for a bid: quotes and the book's offers by their price, with what is remembered of each provider
 //! and of earlier answers to this bid.
 
+mod auction;
+
+use std::{sync::Arc, time::Duration};
+
 use alloy_primitives::{Address, B256};
-use sublet_core::EngineError;
+use futures::future::join_all;
+use sublet_core::{Core, EngineError, random};
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Best, Bid, DeclineCode, Explanation, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms,
+    sla::arbiter_of,
 };
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
-use super::{Buyer, auction::merge, successor};
+use self::auction::{Auctions, merge};
+use crate::{
+    BuyerSettings,
+    hooks::{Answer, Hooks},
+    successor,
+};
 
 /// Offers of the book that are looked at. A funded maker may have sixteen, so that four dozen of them cannot hide the rest.
-pub(super) const MOST_QUOTES: usize = 1_024;
+const MAX_QUOTES: usize = 1_024;
 /// Questions without an answer that are remembered.
-const MOST_UNANSWERED: usize = 8;
+const MAX_UNANSWERED: usize = 8;
 /// The first pause after a no that may change, chain time in seconds; doubles with each further one.
 const FIRST_RETRY: u64 = 2;
 const LONGEST_RETRY: u64 = 60;
 /// Offers of one provider that are remembered as gone. A funded maker may have sixteen at once.
-const MOST_GONE: usize = 16;
+const MAX_GONE: usize = 16;
 /// Every so many places belong to a provider whose machine has worked for this node.
 const PROVEN_PLACE: usize = 3;
+/// Offers whose credentials are verified before there is a bid.
+const MAX_VERIFIED: usize = 32;
+/// How long that may take.
+const VERIFY_LIMIT: Duration = Duration::from_secs(5);
 
 /// Why an offer does not fit a bid that refuses such.
 const SECOND_HAND: &str = "its provider leases the machine from another one, and the bid refuses that";
@@ -30,7 +45,21 @@ fn is_refused_resale(policy: &BidPolicy, offer: &Offer) -> bool {
     policy.no_sublet && is_sublet(&offer.traits)
 }
 
-impl Buyer {
+/// Finds the offers that fit a bid, in the book and among the quotes that providers send.
+pub struct Candidates {
+    core: Arc<Core>,
+    hooks: Hooks,
+    /// The minimum free balance that a maker's orders need to count, base units.
+    floor: u128,
+    pub(crate) auctions: Auctions,
+}
+
+impl Candidates {
+    pub(crate) fn new(core: &Arc<Core>, hooks: &Hooks, settings: &BuyerSettings) -> Arc<Self> {
+        let auctions = Auctions::new(settings.collect_for);
+        Arc::new(Self { core: core.clone(), hooks: hooks.clone(), floor: settings.floor, auctions })
+    }
+
     /// What the book says to a bid, with what is known of the providers' credentials.
     pub fn explain(&self, purchase: &Purchase, at: u64) -> Explanation {
         self.explain_bid((&purchase.bid.order, &purchase.spec), &purchase.policy, &purchase.declines, at)
@@ -47,7 +76,8 @@ impl Buyer {
         let now = self.core.now();
         let passes = self.screening(&purchase.policy);
         let open = |quote: &Quote| {
-            let (provider, node) = (quote.offer.order.provider, quote.offer.order.node);
+            let provider = quote.offer.order.provider;
+            let node = quote.offer.order.node;
             purchase.only.is_none_or(|only| only == (provider, node))
                 && !purchase.avoid.contains(&provider)
                 && !asked.contains(&provider)
@@ -76,25 +106,25 @@ impl Buyer {
     /// The offers that a bid on these terms would find now, the best first. The credentials that they name are not verified.
     pub fn quotes_for(&self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Vec<Quote>, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
-        let quotes = self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes;
+        let quotes = self.core.book.lock().search(&bid, &spec, self.core.now(), MAX_QUOTES).quotes;
         Ok(self.acceptable(quotes, policy))
     }
 
-    /// As [`Buyer::quotes_for`], which finds nothing for a buyer that has yet to deposit, but as if the bid were funded.
+    /// As [`Self::quotes_for`], which finds nothing for a buyer that has yet to deposit, but as if the bid were funded.
     pub fn quotes_once_funded(
         &self,
         terms: &TradeTerms,
         policy: &BidPolicy,
     ) -> Result<Vec<Quote>, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
-        let best = self.core.market.book().search_as_funded(&bid, &spec, self.core.now(), MOST_QUOTES);
+        let best = self.core.book.lock().search_as_funded(&bid, &spec, self.core.now(), MAX_QUOTES);
         Ok(self.acceptable(best.quotes, policy))
     }
 
     /// What a bid on these terms lacks of the free balance that was read last, base units.
     pub fn lack_of_funds(&self, terms: &TradeTerms) -> Result<u128, EngineError> {
         let (bid, _) = self.imagined(terms)?;
-        let free = self.core.market.book().maker(&bid.buyer).map_or(0, |buyer| buyer.free);
+        let free = self.core.book.lock().maker(&bid.buyer).map_or(0, |buyer| buyer.free);
         Ok(bid.budget().max(self.floor).saturating_sub(free))
     }
 
@@ -104,12 +134,12 @@ impl Buyer {
         quotes
     }
 
-    /// Why [`Buyer::quotes_once_funded`] finds no offer for these terms.
+    /// Why [`Self::quotes_once_funded`] finds no offer for these terms.
     pub fn why_no_offer(&self, terms: &TradeTerms, policy: &BidPolicy) -> Result<String, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
         let now = self.core.now();
         // The book's own explanation would blame a balance that is not deposited yet.
-        let best = self.core.market.book().search_as_funded(&bid, &spec, now, 1).quotes.pop();
+        let best = self.core.book.lock().search_as_funded(&bid, &spec, now, 1).quotes.pop();
         let screened = best.and_then(|quote| {
             let mut screens = self.hooks.iter().filter_map(|hook| hook.screen(policy));
             let by_service = screens.find_map(|(_, why_not)| why_not(&quote, &[]));
@@ -123,19 +153,20 @@ impl Buyer {
     }
 
     /// An unsigned bid on these terms.
-    pub(super) fn imagined(&self, terms: &TradeTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
+    pub(super) fn imagined(&self, terms: &TradeTerms) -> Result<(Bid, Spec), EngineError> {
         let TradeTerms { unit, units, traits, .. } = terms.clone();
         let spec = Spec { unit, units, traits, manifest: B256::ZERO };
-        let epoch = self.core.market.book().maker(&self.core.account.maker()).map_or(0, |maker| maker.epoch);
-        Ok((self.draft(terms, terms.least_bond(), None, &spec, epoch)?, spec))
+        let epoch = self.core.book.lock().maker(&self.core.account.maker()).map_or(0, |maker| maker.epoch);
+        Ok((self.draft(terms, None, &spec, epoch)?, spec))
     }
 
     fn best_of_all(&self, purchase: &Purchase, open: &impl Fn(&Quote) -> bool) -> Option<Quote> {
         let now = self.core.now();
-        let (bid, spec) = (&purchase.bid.order, &purchase.spec);
+        let bid = &purchase.bid.order;
+        let spec = &purchase.spec;
         let Best { quotes, complete } = match purchase.only {
-            Some((provider, _)) => self.core.market.book().search_of(provider, bid, spec, now, MOST_QUOTES),
-            None => self.core.market.book().search(bid, spec, now, MOST_QUOTES),
+            Some((provider, _)) => self.core.book.lock().search_of(provider, bid, spec, now, MAX_QUOTES),
+            None => self.core.book.lock().search(bid, spec, now, MAX_QUOTES),
         };
         if !complete {
             tracing::debug!(bid = %purchase.id, "the book is flooded: there may be better offers than those found");
@@ -154,8 +185,10 @@ impl Buyer {
 
     /// The cheapest offer of those whose machines have worked. However many others are cheaper, these are found.
     fn best_of_the_proven(&self, purchase: &Purchase, open: &impl Fn(&Quote) -> bool) -> Option<Quote> {
-        let (now, book) = (self.core.now(), self.core.market.book());
-        let (bid, spec) = (&purchase.bid.order, &purchase.spec);
+        let now = self.core.now();
+        let book = self.core.book.lock();
+        let bid = &purchase.bid.order;
+        let spec = &purchase.spec;
         let proven = self.core.partners.proven(now);
         let quotes =
             proven.into_iter().flat_map(|provider| book.search_of(provider, bid, spec, now, 1).quotes);
@@ -171,6 +204,87 @@ impl Buyer {
         };
         purchase.asked.iter().filter_map(quote).collect()
     }
+
+    fn explain_bid(
+        &self,
+        (bid, spec): (&Bid, &Spec),
+        policy: &BidPolicy,
+        declines: &[Decline],
+        at: u64,
+    ) -> Explanation {
+        let mut explanation = self.core.book.lock().explain(bid, spec, at);
+        let quotes = self.core.book.lock().search(bid, spec, at, MAX_QUOTES).quotes;
+        let mut take_out = |rule, why_not: &dyn Fn(&Quote) -> Option<String>| {
+            let mut failing = quotes.iter().filter_map(|quote| Some((quote.digest, why_not(quote)?)));
+            let first = failing.next();
+            let count = failing.count() + usize::from(first.is_some());
+            explanation.take_out(rule, count, first);
+        };
+        for (rule, why_not) in self.hooks.iter().filter_map(|hook| hook.screen(policy)) {
+            take_out(rule, &|quote| why_not(quote, declines));
+        }
+        take_out(Rule::Traits, &|quote| {
+            is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
+        });
+        explanation
+    }
+
+    /// The bid that these terms make.
+    pub(super) fn draft(
+        &self,
+        terms: &TradeTerms,
+
+        only: Option<Address>,
+        spec: &Spec,
+        epoch: u32,
+    ) -> Result<Bid, EngineError> {
+        let salt = random::<8>()?;
+        let bid = Bid {
+            buyer: self.core.account.maker(),
+            // Whoever settles pays the gas: the key that this node has.
+            settler: self.core.account.key(),
+            provider: only.or(terms.provider).unwrap_or_default(),
+            arbiter: arbiter_of(&spec.traits),
+            spec: spec.hash_struct(),
+            node: self.core.node,
+            max_rate: terms.max_rate,
+            min_bond: terms.least_bond(),
+            min_points: terms.min_points,
+            duration: terms.duration,
+            max_activate_within: terms.max_activate_within,
+            valid_until: self.core.now() + u64::from(terms.valid_for),
+            epoch,
+            salt: u64::from_be_bytes(salt),
+        };
+        bid.check().map_err(EngineError::input)?;
+        Ok(bid)
+    }
+
+    /// What must be free in the Market for orders to count at all.
+    pub fn floor(&self) -> u128 {
+        self.floor
+    }
+
+    /// Those of the best offers whose credentials are verified in time; all of them if none are required.
+    pub async fn verified(&self, policy: &BidPolicy, quotes: Vec<Quote>) -> Vec<Quote> {
+        if policy.require.is_empty() {
+            return quotes;
+        }
+        let checks = quotes.into_iter().take(MAX_VERIFIED).map(|quote| async move {
+            let lacks = tokio::time::timeout(VERIFY_LIMIT, self.vet(policy, &quote)).await;
+            matches!(lacks, Ok(Ok(None))).then_some(quote)
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    pub(crate) async fn vet(&self, policy: &BidPolicy, quote: &Quote) -> Result<Option<Answer>, EngineError> {
+        for hook in self.hooks.iter() {
+            if let Some(no) = hook.vet(policy, quote).await? {
+                return Ok(Some(no));
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// Whether an offer is of the kind that this node wants, beyond what its bid says.
@@ -185,7 +299,7 @@ pub(super) fn note_asked(purchase: &mut Purchase, quote: &Quote) {
     if purchase.asked.contains(&quote.offer) {
         return;
     }
-    if purchase.asked.len() >= MOST_UNANSWERED {
+    if purchase.asked.len() >= MAX_UNANSWERED {
         purchase.asked.remove(0);
     }
     purchase.asked.push(quote.offer.clone());
@@ -221,7 +335,7 @@ pub(super) fn note_decline(
         return;
     }
     let is_gone = |no: &Decline| no.provider == offer.provider && no.code == GONE;
-    if code == GONE && purchase.declines.iter().filter(|no| is_gone(no)).count() >= MOST_GONE {
+    if code == GONE && purchase.declines.iter().filter(|no| is_gone(no)).count() >= MAX_GONE {
         let oldest = purchase.declines.iter().position(is_gone);
         oldest.map(|oldest| purchase.declines.remove(oldest));
     }
@@ -275,32 +389,6 @@ fn may_be_asked(purchase: &Purchase, quote: &Quote, now: u64) -> bool {
             DeclineReason::Said(DeclineCode::Rule(_)) => no.offer != quote.digest,
         }
     })
-}
-
-impl Buyer {
-    pub(super) fn explain_bid(
-        &self,
-        (bid, spec): (&Bid, &Spec),
-        policy: &BidPolicy,
-        declines: &[Decline],
-        at: u64,
-    ) -> Explanation {
-        let mut explanation = self.core.market.book().explain(bid, spec, at);
-        let quotes = self.core.market.book().search(bid, spec, at, MOST_QUOTES).quotes;
-        let mut take_out = |rule, why_not: &dyn Fn(&Quote) -> Option<String>| {
-            let mut failing = quotes.iter().filter_map(|quote| Some((quote.digest, why_not(quote)?)));
-            let first = failing.next();
-            let count = failing.count() + usize::from(first.is_some());
-            explanation.take_out(rule, count, first);
-        };
-        for (rule, why_not) in self.hooks.iter().filter_map(|hook| hook.screen(policy)) {
-            take_out(rule, &|quote| why_not(quote, declines));
-        }
-        take_out(Rule::Traits, &|quote| {
-            is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
-        });
-        explanation
-    }
 }
 
 #[cfg(test)]
@@ -378,7 +466,7 @@ mod tests {
                 "the one before {n} is not asked again"
             );
         }
-        assert_eq!(purchase.declines.len(), MOST_GONE);
+        assert_eq!(purchase.declines.len(), MAX_GONE);
     }
 
     #[test]
@@ -392,10 +480,10 @@ mod tests {
             other.offer.order.seq += n;
             note_asked(&mut purchase, &other);
         }
-        assert_eq!(purchase.asked.len(), MOST_UNANSWERED);
-        let last = purchase.asked[MOST_UNANSWERED - 1].clone();
+        assert_eq!(purchase.asked.len(), MAX_UNANSWERED);
+        let last = purchase.asked[MAX_UNANSWERED - 1].clone();
         note_answered(&mut purchase, &Quote { offer: last.clone(), ..quote() });
-        assert!(!purchase.asked.contains(&last) && purchase.asked.len() == MOST_UNANSWERED - 1);
+        assert!(!purchase.asked.contains(&last) && purchase.asked.len() == MAX_UNANSWERED - 1);
     }
 
     #[test]

@@ -29,7 +29,10 @@ use sublet_market::{
 };
 use sublet_store::Purchase;
 
-use super::{fund::due_top_up, mandates::mandated_until, unsent::unsent_top_up};
+use super::{
+    fund::{due_top_up, unsent_top_up},
+    mandates::mandated_until,
+};
 
 /// How long a provider has to finish a lease before its buyer pays the gas for that, seconds.
 const FINISH_AFTER: u64 = 30;

@@ -1,19 +1,30 @@
 //! Ending a lease: at its owner's request, and again when that came to nothing by a crash or a reorganisation.
 
+pub(crate) mod leave;
+mod losses;
+
+use std::sync::Arc;
+
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, ChainError, TxReport};
 use sublet_core::{
-    EngineError,
+    Core, EngineError,
+    ending::UnderWay,
     error::{BidError, LeaseError},
     follower,
 };
 use sublet_market::LeaseState;
 use sublet_store::{Ending, Purchase};
 
-use super::{
-    Buyer,
+use crate::{
+    batches::Batches,
+    candidates::Candidates,
+    connections::Connections,
+    hooks::Hooks,
+    machines::Machines,
     mandates::{cancel_mandated, mandated_until},
+    purchases::Purchases,
 };
 
 /// What a request to end a lease came to.
@@ -32,7 +43,46 @@ fn call(ending: Ending, id: B256) -> Call {
     }
 }
 
-impl Buyer {
+/// Ends leases, cancels bids, and archives both.
+pub struct Endings {
+    core: Arc<Core>,
+    hooks: Hooks,
+    purchases: Arc<Purchases>,
+    candidates: Arc<Candidates>,
+    machines: Arc<Machines>,
+    connections: Arc<Connections>,
+    batches: Arc<Batches>,
+    /// Leases whose end is being sent at their owner's request.
+    ending: UnderWay,
+}
+
+impl Endings {
+    pub(crate) fn new(
+        core: &Arc<Core>,
+        hooks: &Hooks,
+        purchases: &Arc<Purchases>,
+        candidates: &Arc<Candidates>,
+        machines: &Arc<Machines>,
+        connections: &Arc<Connections>,
+        batches: &Arc<Batches>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: core.clone(),
+            hooks: hooks.clone(),
+            purchases: purchases.clone(),
+            candidates: candidates.clone(),
+            machines: machines.clone(),
+            connections: connections.clone(),
+            batches: batches.clone(),
+            ending: UnderWay::default(),
+        })
+    }
+
+    /// Whether a command is sending the end of a lease: the engine keeps out of it.
+    pub(crate) fn is_under_way(&self, id: B256) -> bool {
+        self.ending.contains(&id)
+    }
+
     /// Ends a lease that this node buys: a close pays to now + NOTICE, a reject burns the last HOLD. That it
     /// is to end is on disk before the transaction. A lease that is not billed yet cannot be closed on chain: then the
     /// engine does it as soon as it can.
@@ -44,28 +94,24 @@ impl Buyer {
         let _entry = self.ending.enter(id);
         // Who has used the machine expects the money back when this returns, and the activation is on its way.
         if self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|purchase| purchase.access.is_some()) {
-            if ending == Ending::Close && self.is_opened(id)? {
+            if ending == Ending::Close && self.purchases.is_opened(id)? {
                 // Should this command be cut off while it waits, the engine closes the lease.
                 self.note_ending(id, Some(ending))?;
             }
-            self.until_billed(id).await?;
+            self.purchases.until_billed(id).await?;
         }
         let view = self.core.chain.undisputed_lease(id).await?.view;
         match (view.state, ending) {
             (LeaseState::Active, _) if ending == Ending::Reject || !self.is_close_delayed(id)? => {}
-            (LeaseState::None | LeaseState::Opened, Ending::Close) if self.is_taken(id)? => {
+            (LeaseState::None | LeaseState::Opened, Ending::Close) if self.purchases.is_taken(id)? => {
                 return self.queue_close(id);
             }
             (LeaseState::Active, _) => return self.queue_close(id),
             (LeaseState::Opened, Ending::Close) => {
                 return Err(LeaseError::NotStartedAndUnrecorded { id }.into());
             }
-            (LeaseState::Opened, Ending::Reject) => {
-                return Err(LeaseError::NotStarted { id }.into());
-            }
-            (LeaseState::None | LeaseState::Ended, _) => {
-                return Err(LeaseError::AlreadyOver { id }.into());
-            }
+            (LeaseState::Opened, Ending::Reject) => return Err(LeaseError::NotStarted { id }.into()),
+            (LeaseState::None | LeaseState::Ended, _) => return Err(LeaseError::AlreadyOver { id }.into()),
         }
         let note = |wanted: bool| self.note_ending(id, wanted.then_some(ending));
         let ended = self.ending.send(&self.core, call(ending, id), id, note).await;
@@ -80,10 +126,8 @@ impl Buyer {
     }
 
     fn is_close_delayed(&self, id: B256) -> Result<bool, EngineError> {
-        self.core
-            .store
-            .get::<Purchase>(id.as_slice())?
-            .map_or(Ok(false), |purchase| self.is_end_delayed(&purchase, Ending::Close))
+        let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
+        purchase.map_or(Ok(false), |purchase| self.is_end_delayed(&purchase, Ending::Close))
     }
 
     /// Whether a service still needs the machine of a lease that is to end.
@@ -96,51 +140,11 @@ impl Buyer {
     /// # Errors
     /// The store cannot be written.
     pub fn release(&self, id: B256) -> Result<(), EngineError> {
-        if self.is_taken(id)? || self.cancel_bid(id).is_err() {
+        if self.purchases.is_taken(id)? || self.cancel_bid(id).is_err() {
             self.note_ending(id, Some(Ending::Close))?;
         }
         self.core.wake.buyer.notify_one();
         Ok(())
-    }
-
-    /// Lets the engine spend so much more on top-ups of a lease, base units, once it is paid for less than `ahead` seconds.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn grant(&self, id: B256, amount: u128, ahead: u32) -> Result<(), EngineError> {
-        // In one step: what may be spent is counted, whatever becomes of it.
-        self.update(id, |purchase| {
-            purchase.paid_ahead = ahead;
-            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_add(amount);
-            purchase.top_up_granted = purchase.top_up_granted.saturating_add(amount);
-        })?;
-        self.core.wake.buyer.notify_one();
-        Ok(())
-    }
-
-    /// Takes back what [`Buyer::grant`] has allowed and the engine has not spent.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn revoke_grant(&self, id: B256) -> Result<(), EngineError> {
-        self.update(id, |purchase| {
-            let unspent = purchase.policy.top_up_budget.min(purchase.top_up_granted);
-            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_sub(unspent);
-            purchase.top_up_granted = purchase.top_up_granted.saturating_sub(unspent);
-            // It says why that top-up was not sent.
-            purchase.trouble = None;
-        })
-    }
-
-    /// Whether a provider has accepted the bid, and its lease is not over.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn is_taken(&self, id: B256) -> Result<bool, EngineError> {
-        let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
-        Ok(purchase.is_some_and(|purchase| {
-            matches!(purchase.phase, BuyerPhase::Accepted | BuyerPhase::Settled | BuyerPhase::Leased)
-        }))
     }
 
     /// Stops looking for a provider. A lease that came of the bid already must be closed instead. Gives until when, in
@@ -151,9 +155,10 @@ impl Buyer {
         {
             return Err(BidError::Over { id }.into());
         }
-        let (mut cancelled, mut until) = (false, None);
+        let mut cancelled = false;
+        let mut until = None;
         let now = self.core.now();
-        self.update(id, |p| {
+        self.purchases.update(id, |p| {
             if cancel_mandated(p, now) {
                 until = Some(mandated_until(p));
                 return;
@@ -165,21 +170,21 @@ impl Buyer {
             }
         })?;
         if until.is_some() {
-            self.core.market.book().remove_bid(id);
+            self.core.book.lock().remove_bid(id);
             self.core.wake.buyer.notify_one();
             return Ok(until);
         }
         if !cancelled {
             return Err(BidError::Accepted { id }.into());
         }
-        self.core.market.book().remove_bid(id);
+        self.core.book.lock().remove_bid(id);
         self.conclude(id, BuyerPhase::Cancelled)?;
         Ok(None)
     }
 
     /// The engine's step: the owner wanted the end, and the chain does not show it.
     pub(super) async fn end_again(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
+        let purchase = self.purchases.get(id)?;
         let Some(ending) = purchase.ending else { return Ok(()) };
         let sent = self.batches.send(&self.core, &purchase, call(ending, id), None).await;
         follower::refresh_lease(&self.core, id).await?;
@@ -213,5 +218,18 @@ impl Buyer {
             purchase.claim_by = 0;
         })?;
         Ok(())
+    }
+
+    /// Archives a purchase in its last phase, and forgets its machine.
+    pub(crate) fn conclude(&self, id: B256, phase: BuyerPhase) -> Result<(), EngineError> {
+        self.core.ledger.note_archived();
+        self.purchases.update(id, |p| {
+            p.phase = phase;
+            p.access = None;
+        })?;
+        self.machines.forget(&id);
+        self.connections.forget(id);
+        self.candidates.auctions.close(&id);
+        Ok(self.core.store.archive::<Purchase>(id.as_slice())?)
     }
 }

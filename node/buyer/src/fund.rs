@@ -1,24 +1,34 @@
 //! Keeping a lease funded: by hand, or by itself within a budget; and the warning before the funds end.
 
-use std::collections::{HashMap, HashSet};
+mod renewals;
+mod restored;
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, ChainError, Journal as _, LeaseView, TxReport};
 use sublet_core::{
     Core, EngineError,
-    errands::is_worth_sending,
+    ending::UnderWay,
     error::{Kind, LeaseError, ServiceError},
     follower,
-    ledger::Allowance,
+    ledger::{Allowance, cost::price},
+    relay::is_worth_sending,
 };
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
-use sublet_store::{ChainLease, Purchase};
+use sublet_store::{ChainLease, Purchase, SignedTopUp};
 
-use super::{Buyer, renewals, unsent::unsent_top_up};
+use crate::{batches::Batches, purchases::Purchases};
+
+pub use self::renewals::Shortfall;
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
-const LEAST_WARNING: u64 = 60;
+const MIN_WARNING: u64 = 60;
 /// A top-up with less time left would come too late. Seconds.
 const TOP_UP_MARGIN: u64 = 5;
 /// The shortest top-up that is worth a transaction, seconds.
@@ -43,7 +53,7 @@ pub fn ending_in(lease: &LeaseView, duration: u32, now: u64) -> Option<u64> {
         return None;
     }
     let left = u64::from(lease.funded_until).saturating_sub(now);
-    (left > 0 && left <= (u64::from(duration) / 10).max(LEAST_WARNING)).then_some(left)
+    (left > 0 && left <= (u64::from(duration) / 10).max(MIN_WARNING)).then_some(left)
 }
 
 /// How near the end of its funds a lease is.
@@ -55,16 +65,16 @@ enum Nearness {
     Minute,
 }
 
-/// The leases whose end was told, how near it was, and when the funds were to end: a top-up begins anew.
+/// The leases whose owner was warned of their end, how near it was, and when the funds were to end: a top-up begins anew.
 #[derive(Default)]
-pub(super) struct Told(HashMap<B256, (Nearness, u32)>);
+struct Warned(HashMap<B256, (Nearness, u32)>);
 
-impl Told {
-    /// Whether the owner was told before that the end is so near. From now on it was.
-    fn tell(&mut self, id: B256, lease: &LeaseView, left: u64) -> bool {
-        let near = if left <= LEAST_WARNING { Nearness::Minute } else { Nearness::Tenth };
-        let told = self.0.insert(id, (near, lease.funded_until));
-        told.is_some_and(|(before, end)| end == lease.funded_until && before >= near)
+impl Warned {
+    /// Whether the owner was warned before that the end is so near. From now on it was.
+    fn note(&mut self, id: B256, lease: &LeaseView, left: u64) -> bool {
+        let near = if left <= MIN_WARNING { Nearness::Minute } else { Nearness::Tenth };
+        let warned = self.0.insert(id, (near, lease.funded_until));
+        warned.is_some_and(|(before, end)| end == lease.funded_until && before >= near)
     }
 }
 
@@ -103,6 +113,11 @@ pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u3
     sendable(purchase, lease, secs, now)
 }
 
+/// A signed top-up that the lease still lacks, and can still get.
+pub(super) fn unsent_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> Option<SignedTopUp> {
+    purchase.unsent_top_up.filter(|signed| signed.funded_until == lease.funded_until && lease.is_paid(now))
+}
+
 /// `secs`, or 0 if the provider would not send that top-up for a buyer without gas.
 fn sendable(purchase: &Purchase, lease: &LeaseView, secs: u32, now: u64) -> u32 {
     let then = now.saturating_sub(PROVIDER_LAG);
@@ -131,7 +146,7 @@ pub fn check_top_up(
     } else if secs > most {
         return Err(LeaseError::TopUpTooLong { secs, max: most }.into());
     }
-    let cost = u128::from(lease.rate) * u128::from(secs);
+    let cost = price(lease.rate, secs.into());
     if free >= cost {
         return Ok(());
     }
@@ -139,18 +154,38 @@ pub fn check_top_up(
         .into())
 }
 
-impl Buyer {
+/// Tops leases up, and keeps money back for that.
+pub struct Funding {
+    core: Arc<Core>,
+    purchases: Arc<Purchases>,
+    batches: Arc<Batches>,
+    /// Leases for which a top-up is being sent.
+    topping_up: UnderWay,
+    warned: Mutex<Warned>,
+}
+
+impl Funding {
+    pub(crate) fn new(core: &Arc<Core>, purchases: &Arc<Purchases>, batches: &Arc<Batches>) -> Arc<Self> {
+        Arc::new(Self {
+            core: core.clone(),
+            purchases: purchases.clone(),
+            batches: batches.clone(),
+            topping_up: UnderWay::default(),
+            warned: Mutex::default(),
+        })
+    }
+
     /// Warns of leases whose funds end soon: at a tenth of the time, and again at a minute. `open` are the
     /// purchases with what the chain has said of them.
     pub(super) fn warn_of_ends(&self, open: &[(Purchase, Option<ChainLease>)]) {
-        let mut told = self.told.lock();
+        let mut warned = self.warned.lock();
         let mut ending = HashSet::new();
         for (purchase, lease) in open {
             let Some(lease) = lease.as_ref().map(|lease| &lease.view) else { continue };
             let left = ending_in(lease, purchase.bid.order.duration, self.core.now());
             let Some(left) = left.filter(|_| purchase.ending.is_none()) else { continue };
             ending.insert(purchase.id);
-            if !told.tell(purchase.id, lease, left) {
+            if !warned.note(purchase.id, lease, left) {
                 let id = purchase.id;
                 tracing::warn!(
                     lease = %id,
@@ -159,7 +194,7 @@ impl Buyer {
             }
         }
         self.core.counters.leases_ending(ending.len());
-        told.0.retain(|id, _| ending.contains(id));
+        warned.0.retain(|id, _| ending.contains(id));
     }
 
     /// Checks a top-up against the daily budget and that of the `token` that asks for it. It counts at once, so that no bid or
@@ -192,16 +227,13 @@ impl Buyer {
         // What is counted and not being sent was interrupted, and this top-up takes its place.
         let until = if is_sending { counted } else { funded } + u64::from(secs);
         ledger.check_day(&Spending::between(lease.rate, counted.min(until), until))?;
-        self.core
-            .store
-            .update::<Purchase>(id.as_slice(), |p| (p.topped_up_to, p.from_backup) = (until, false))?;
+        store.update::<Purchase>(id.as_slice(), |p| (p.topped_up_to, p.from_backup) = (until, false))?;
         Ok(self.topping_up.enter(id))
     }
 
     async fn check_voucher(&self, lease: &LeaseView, secs: u32) -> Result<(), EngineError> {
-        let (cost, until) =
-            (u128::from(lease.rate) * u128::from(secs), u64::from(lease.funded_until) + u64::from(secs));
-        self.core.check_held_voucher(lease.provider, cost, until).await
+        let until = u64::from(lease.funded_until) + u64::from(secs);
+        self.core.account.check_held_voucher(lease.provider, price(lease.rate, secs.into()), until).await
     }
 
     fn uncount_top_up(&self, id: B256, secs: u32) -> Result<(), EngineError> {
@@ -247,12 +279,12 @@ impl Buyer {
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
         let lease = self.core.chain.lease(id).await?;
-        if let Some(signed) = unsent_top_up(&self.purchase_of(id)?, &lease, self.core.now()) {
+        if let Some(signed) = unsent_top_up(&self.purchases.get(id)?, &lease, self.core.now()) {
             return self.top_up_again(id, &lease, signed).await;
         }
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
-        let purchase = self.purchase_of(id)?;
+        let purchase = self.purchases.get(id)?;
         let wanted = due_top_up(&purchase, &lease, self.core.now());
         let secs = Box::pin(self.affordable_top_up(&purchase, &lease, wanted, means.left())).await?;
         if secs == 0 {
@@ -263,16 +295,16 @@ impl Buyer {
             }
             return Err(LeaseError::RenewalUnfunded {
                 beside: means.beside(),
-                missing: u128::from(lease.rate) * u128::from(wanted),
+                missing: price(lease.rate, wanted.into()),
             }
             .into());
         }
         self.check_voucher(&lease, secs).await?;
         let _sending = self.count_top_up(None, id, &lease, secs).await?;
-        let cost = u128::from(lease.rate) * u128::from(secs);
+        let cost = price(lease.rate, secs.into());
         // A deployment may have revoked it since it was read.
         let mut is_allowed = false;
-        self.update(id, |p| {
+        self.purchases.update(id, |p| {
             let left = p.policy.top_up_budget.checked_sub(cost);
             (is_allowed, p.policy.top_up_budget) = (left.is_some(), left.unwrap_or(p.policy.top_up_budget));
         })?;
@@ -282,15 +314,18 @@ impl Buyer {
         match self.batches.send(&self.core, &purchase, Call::TopUp { id, secs }, Some(&lease)).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, secs, cost = format_amount(cost), "topped up");
-                self.update(id, |p| p.trouble = None)?;
+                self.purchases.update(id, |p| p.trouble = None)?;
             }
             Err(error @ ChainError::NotSentFor { may_come: true, .. }) => {
-                self.note_unsent(id, &lease, secs).await?;
+                let gas = self.core.chain.gas_balance().await.unwrap_or_default();
+                let signed = SignedTopUp { funded_until: lease.funded_until, secs, gas };
+                self.purchases.update(id, |p| p.unsent_top_up = Some(signed))?;
                 return Err(error.into());
             }
             Err(error) if error.is_unclear() => return Err(error.into()),
             Err(error) => {
-                self.update(id, |p| p.policy.top_up_budget = p.policy.top_up_budget.saturating_add(cost))?;
+                self.purchases
+                    .update(id, |p| p.policy.top_up_budget = p.policy.top_up_budget.saturating_add(cost))?;
                 self.uncount_top_up(id, secs)?;
                 return Err(error.into());
             }
@@ -298,19 +333,14 @@ impl Buyer {
         follower::refresh_lease(&self.core, id).await
     }
 
-    /// Buys more time for a lease, as its owner asks.
-    pub async fn top_up(&self, id: B256, secs: u32) -> Result<TxReport, EngineError> {
-        self.top_up_within(None, id, secs).await
-    }
-
-    /// The same within the budget of a token.
-    pub async fn top_up_within(
+    /// Buys more time for a lease, as its owner asks, within the budget of the `token` that the request has.
+    pub async fn top_up(
         &self,
         token: Option<&Allowance>,
         id: B256,
         secs: u32,
     ) -> Result<TxReport, EngineError> {
-        self.until_billed(id).await?;
+        self.purchases.until_billed(id).await?;
         let lease = self.core.chain.lease(id).await?;
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
@@ -325,6 +355,54 @@ impl Buyer {
         follower::refresh_lease(&self.core, id).await?;
         self.core.wake.buyer.notify_one();
         Ok(report)
+    }
+
+    /// Offers a top-up again that a buyer without gas has signed, and its provider has not sent. The provider may hold the
+    /// signature, so its budget is spent. The same call costs no more, because the contract makes it once.
+    async fn top_up_again(
+        &self,
+        id: B256,
+        lease: &LeaseView,
+        signed: SignedTopUp,
+    ) -> Result<(), EngineError> {
+        let _sending = self.topping_up.enter(id);
+        let sent = self.core.relay_by_provider(&Call::TopUp { id, secs: signed.secs }, id, Some(lease)).await;
+        // A wallet that has been given gas sends its next top-up itself.
+        if sent.is_ok() || self.core.chain.gas_balance().await? > signed.gas {
+            self.purchases.update(id, |purchase| purchase.unsent_top_up = None)?;
+        }
+        sent?;
+        self.purchases.update(id, |purchase| purchase.trouble = None)?;
+        follower::refresh_lease(&self.core, id).await
+    }
+
+    /// Lets the engine spend so much more on top-ups of a lease, base units, once it is paid for less than `ahead` seconds.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub fn grant(&self, id: B256, amount: u128, ahead: u32) -> Result<(), EngineError> {
+        // In one step: what may be spent is counted, whatever becomes of it.
+        self.purchases.update(id, |purchase| {
+            purchase.paid_ahead = ahead;
+            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_add(amount);
+            purchase.top_up_granted = purchase.top_up_granted.saturating_add(amount);
+        })?;
+        self.core.wake.buyer.notify_one();
+        Ok(())
+    }
+
+    /// Takes back what [`Self::grant`] has allowed and the engine has not spent.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub fn revoke_grant(&self, id: B256) -> Result<(), EngineError> {
+        self.purchases.update(id, |purchase| {
+            let unspent = purchase.policy.top_up_budget.min(purchase.top_up_granted);
+            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_sub(unspent);
+            purchase.top_up_granted = purchase.top_up_granted.saturating_sub(unspent);
+            // It says why that top-up was not sent.
+            purchase.trouble = None;
+        })
     }
 }
 
@@ -348,15 +426,15 @@ mod tests {
 
     #[test]
     fn each_warning_is_given_once_and_again_after_a_top_up() {
-        let (mut told, lease) = (Told::default(), view(LeaseState::Active));
-        let mut told = |lease: &LeaseView, left| told.tell(B256::ZERO, lease, left);
-        assert!(!told(&lease, 360));
-        assert!(told(&lease, 359));
-        assert!(!told(&lease, 60));
-        assert!(told(&lease, 59));
+        let (mut warned, lease) = (Warned::default(), view(LeaseState::Active));
+        let mut warned = |lease: &LeaseView, left| warned.note(B256::ZERO, lease, left);
+        assert!(!warned(&lease, 360));
+        assert!(warned(&lease, 359));
+        assert!(!warned(&lease, 60));
+        assert!(warned(&lease, 59));
         let later = LeaseView { funded_until: FUNDED_UNTIL + 600, ..lease };
-        assert!(!told(&later, 59));
-        assert!(told(&later, 58));
+        assert!(!warned(&later, 59));
+        assert!(warned(&later, 58));
     }
 
     #[test]

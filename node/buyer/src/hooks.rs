@@ -6,24 +6,29 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_core::EngineError;
 use sublet_infra::BidPolicy;
-use sublet_market::{Access, Quote, Rule, TradeTerms, Traits};
-use sublet_store::{ChainLease, Decline, Ending, NetPlace, Purchase, Store, StoreError};
+use sublet_market::{Accept, Access, Quote, Rule, Signed, TradeTerms, Traits};
+use sublet_store::{ChainLease, Decline, DeclineReason, Ending, NetPlace, Purchase, Store, StoreError};
 
-use super::{Buyer, NewBid, ask::Answer};
+use super::{Buyer, NewBid};
 
 /// The rule that a service applies to offers, and why an offer fails it, given a bid's declines so far.
 pub type Screen<'a> = (Rule, Box<dyn Fn(&Quote, &[Decline]) -> Option<String> + 'a>);
 
 /// A bid before it is posted. Amounts are base units.
 pub struct Draft<'a> {
+    /// The options that stay on this node.
     pub policy: &'a BidPolicy,
+    /// What it requires of offers.
     pub traits: &'a Traits,
     /// The offers that fit it now, the best first.
     pub offers: &'a [Quote],
+    /// Its price limit for a second.
     pub max_rate: u64,
+    /// What is set aside for validators.
     pub deposit: u128,
-    /// The free balance, and how much of it the rent and other commitments need.
+    /// The free balance.
     pub free: u128,
+    /// How much of it the rent and other commitments need.
     pub needed: u128,
 }
 
@@ -36,6 +41,22 @@ pub enum Unusable {
     /// It has proved that it is not what was ordered.
     Rejected(String),
 }
+
+/// The outcome of asking a provider.
+pub enum Answer {
+    /// Its accept, which was checked.
+    Accepted(Box<Signed<Accept>>),
+    /// There is none.
+    Declined {
+        /// Why.
+        code: DeclineReason,
+        /// The same for people.
+        detail: String,
+    },
+}
+
+/// The hooks of all services, in the order in which they are asked.
+pub(crate) type Hooks = Arc<[Arc<dyn BuyerHook>]>;
 
 /// Every hook is asked. By default it has nothing to add.
 #[async_trait]

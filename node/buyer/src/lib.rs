@@ -5,86 +5,72 @@
 //!
 //! ```no_run
 //! # async fn example(buyer: &sublet_buyer::Buyer, lease: alloy_primitives::B256) -> Result<(), Box<dyn std::error::Error>> {
-//! let report = buyer.top_up(lease, 3_600).await?;
+//! let report = buyer.funding.top_up(None, lease, 3_600).await?;
 //! println!("paid for another hour in {}", report.hash);
 //! # Ok(())
 //! # }
 //! ```
 
 mod access;
-pub mod adopt;
-pub mod ask;
-mod auction;
 mod batches;
+mod bids;
 mod candidates;
-mod console;
+mod connections;
 mod decide;
+mod delay;
 mod end;
 pub mod fund;
 pub mod hooks;
-pub(crate) mod leave;
-mod losses;
 pub mod machine_report;
 mod machines;
-mod maintenance;
 mod mandates;
-mod others;
+mod notices;
+mod orders;
 mod partners;
-mod place;
-mod port_changes;
 mod ports;
-mod post;
 mod power;
+mod purchases;
 pub mod quoter;
-pub mod rebid;
-mod renewals;
-mod restored;
-mod revive;
-mod sealed;
 mod seek;
-mod shell;
-mod stops;
+mod steps;
 pub mod successor;
 #[cfg(test)]
 mod tests;
 pub mod trial;
 mod tunnel;
 pub mod units;
-mod unsent;
 
-use std::{sync::Arc, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use parking_lot::Mutex;
-use sublet_adapter::support::LeaseLocks;
-use sublet_base::{failpoint, home::Home, phase::BuyerPhase, ssh};
-use sublet_chain::{Call, ChainError};
-use sublet_core::{
-    Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, error::BidError, follower,
-};
-use sublet_market::{Accept, LeaseState, check_settle};
+use sublet_base::home::{Home, HomeError};
+use sublet_core::{Core, EngineError, PASS_INTERVAL, error::LocalError, ledger::RESTORED_AT};
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use sublet_store::{ChainLease, Decline, DeclineReason, Purchase};
+use sublet_store::{ChainLease, Purchase};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    auction::Auctions,
+    batches::Batches,
     decide::{Facts, Step, decide},
-    hooks::{BuyerHook, Handovers, Manager},
-    machines::Machines,
+    hooks::{BuyerHook, Handovers, Hooks, Manager},
     partners::Probes,
-    tunnel::Tunnels,
+    seek::Seeker,
 };
 
-pub use self::ports::{NET_PORT, check_open};
-pub use self::tunnel::GuestTunnels;
 pub use self::{
-    console::fetch_console,
-    end::Ended,
-    post::{BidCosts, NewBid},
-    renewals::Shortfall,
+    bids::{BidCosts, Bids, NewBid, rebid},
+    candidates::Candidates,
+    connections::Connections,
+    end::{Ended, Endings},
+    fund::{Funding, Shortfall},
+    machines::Machines,
+    notices::Notices,
+    ports::{NET_PORT, Ports, check_open},
+    purchases::{Purchases, fetch_console, require_terms},
+    seek::ask,
     trial::{Tried, try_unit},
+    tunnel::{GuestTunnels, Tunnels},
 };
 
 /// How often the store's leases are searched for those without a purchase.
@@ -106,39 +92,39 @@ pub struct BuyerSettings {
     pub private_machines: bool,
 }
 
-/// The buyer engine.
+/// The buyer engine. It owns its parts, none of which refers back to it, and runs each purchase's steps. What calls a hook that
+/// needs the whole buyer is done here too: polling machines, stopping and starting them.
 pub struct Buyer {
+    /// The stored bids and leases.
+    pub purchases: Arc<Purchases>,
+    /// The offers that fit a bid.
+    pub candidates: Arc<Candidates>,
+    /// Posts bids, also in the place of ended leases.
+    pub bids: Bids,
+    /// Tops leases up.
+    pub funding: Arc<Funding>,
+    /// Ends leases and bids.
+    pub endings: Arc<Endings>,
+    /// What the polls have shown of the machines.
+    pub machines: Arc<Machines>,
+    /// Streams through providers' nodes.
+    pub tunnels: Arc<Tunnels>,
+    /// Ports and shells of this node's machines.
+    pub connections: Arc<Connections>,
+    /// Lets others reach ports.
+    pub ports: Ports,
+    /// Takes providers' notices.
+    pub notices: Notices,
     core: Arc<Core>,
-    /// Where the key is that machines are logged in to with.
     home: Home,
-    jobs: Arc<Jobs>,
-    /// Looks at machines: apart, so that none is given up while a transaction keeps us from looking.
-    looks: Arc<Jobs>,
-    floor: u128,
-    /// What is known of the machines.
-    machines: Machines,
-    /// Leases whose end is being sent at their owner's request: the engine keeps out of it.
-    ending: UnderWay,
-    /// Leases for which a top-up is being sent.
-    topping_up: UnderWay,
-    /// The quotes for bids that are looking.
-    auctions: Auctions,
-    /// Who is asked whether it is back.
-    probes: Probes,
-    /// Whether machines may be at private addresses whose providers are not.
-    private_machines: bool,
-    /// The warnings that were given.
-    told: Mutex<fund::Told>,
-    /// The way to machines through their providers' nodes.
-    tunnels: Arc<Tunnels>,
-    /// One change of ports at a time for each machine.
-    port_changes: LeaseLocks,
-    /// Bytes that were exchanged with machines through their providers' nodes.
-    pub carried: Carried,
-    batches: batches::Batches,
-    hooks: Vec<Arc<dyn BuyerHook>>,
-    manager: Box<dyn Manager>,
+    hooks: Hooks,
     handovers: Box<dyn Handovers>,
+    seeker: Seeker,
+    batches: Arc<Batches>,
+    probes: Probes,
+    jobs: Arc<Jobs>,
+    /// Polls of machines run apart, so that none is given up while a transaction delays its poll.
+    polls: Arc<Jobs>,
 }
 
 impl Buyer {
@@ -153,44 +139,46 @@ impl Buyer {
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("buyer", Step::ALL.map(Step::as_str));
+        let hooks = Hooks::from(hooks);
+        let batches = Arc::<Batches>::default();
+        let machines = Arc::new(Machines::new(settings.give_up_after));
+        let purchases = Purchases::new(&core, manager);
+        let tunnels = Tunnels::new(core.clone());
+        let connections = Connections::new(&core, &home, &tunnels, settings.private_machines);
+        let candidates = Candidates::new(&core, &hooks, settings);
+        let funding = Funding::new(&core, &purchases, &batches);
+        let endings = Endings::new(&core, &hooks, &purchases, &candidates, &machines, &connections, &batches);
         Arc::new(Self {
-            tunnels: Tunnels::new(Arc::clone(&core)),
+            bids: Bids::new(&core, &hooks, &purchases, &candidates, &funding, &endings),
+            ports: Ports::new(&core, &home, &purchases),
+            notices: Notices::new(&core, &hooks, &purchases, &machines),
+            seeker: Seeker::new(&core, &hooks, &purchases, &candidates),
+            probes: Probes::default(),
+            jobs: Jobs::new(stop.clone()),
+            polls: Jobs::new(stop),
+            purchases,
+            candidates,
+            funding,
+            endings,
+            machines,
+            tunnels,
+            connections,
             core,
             home,
-            jobs: Jobs::new(stop.clone()),
-            looks: Jobs::new(stop),
-            floor: settings.floor,
-            machines: Machines::new(settings.give_up_after),
-            ending: UnderWay::default(),
-            topping_up: UnderWay::default(),
-            auctions: Auctions::new(settings.collect_for),
-            probes: Probes::default(),
-            private_machines: settings.private_machines,
             hooks,
-            manager,
-            told: Mutex::default(),
-            port_changes: LeaseLocks::default(),
-            carried: Carried::default(),
-            batches: batches::Batches::default(),
             handovers,
+            batches,
         })
     }
 
+    /// What the buyer shares with the provider and the services.
     pub fn core(&self) -> &Core {
         &self.core
     }
 
+    /// Where the node's keys are.
     pub fn home(&self) -> &Home {
         &self.home
-    }
-
-    pub fn manager(&self) -> &dyn Manager {
-        &*self.manager
-    }
-
-    /// Whether the machine refuses this node's login.
-    pub fn is_locked_out(&self, lease: B256) -> bool {
-        self.machines.is_locked(lease)
     }
 
     /// Starts a service's step, unless another step of the lease is under way.
@@ -204,30 +192,30 @@ impl Buyer {
             tracing::warn!(%error, "cannot archive the records of ended leases; the next start tries again");
         }
         let mut adopted_at = Instant::now();
-        let mut runner = Runner::every(PASS_INTERVAL, &stop)
-            .woken_by(&self.core.wake.buyer)
-            .woken_by(self.jobs.finished())
-            .woken_by(self.looks.finished())
-            .draining(&self.jobs)
-            .draining(&self.looks);
-        while runner.next().await {
+        let pass = || {
             if adopted_at.elapsed() >= ADOPT_EVERY {
                 adopted_at = Instant::now();
-                if let Err(error) = self.adopt_unknown_leases() {
+                if let Err(error) = self.purchases.adopt_unknown_leases(&self.home) {
                     tracing::warn!(%error, "cannot adopt leases that the store did not have; trying again");
                 }
             }
-            match self.pass() {
+            let open = self.pass();
+            async move {
                 // Each step that ends causes a pass over all, so without a rest the work would grow with the square of their number.
-                Ok(open @ MANY_PURCHASES..) => {
-                    tokio::time::sleep(PASS_INTERVAL.min(Duration::from_millis(2 * open as u64))).await
+                if let open @ MANY_PURCHASES.. = open? {
+                    tokio::time::sleep(PASS_INTERVAL.min(Duration::from_millis(2 * open as u64))).await;
                 }
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "a pass of the buyer engine failed; the next one tries again")
-                }
+                Ok::<_, EngineError>(())
             }
-        }
+        };
+        Runner::every(PASS_INTERVAL, &stop)
+            .woken_by(&self.core.wake.buyer)
+            .woken_by(self.jobs.finished())
+            .woken_by(self.polls.finished())
+            .draining(&self.jobs)
+            .draining(&self.polls)
+            .run("purchases", pass)
+            .await;
     }
 
     /// Returns how many purchases are open.
@@ -237,7 +225,7 @@ impl Buyer {
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
             if let Some(lease) = &lease
                 && let Some(started_at) = lease.started_at()
-                && let Err(error) = self.deduct_from(&mut purchase, &lease.view, started_at)
+                && let Err(error) = self.funding.deduct_from(&mut purchase, &lease.view, started_at)
             {
                 tracing::warn!(lease = %purchase.id, %error, "cannot update the top-up budget; trying again");
             }
@@ -249,9 +237,9 @@ impl Buyer {
         }) {
             self.core.chain.follow_closely();
         }
-        self.warn_of_ends(&open);
+        self.funding.warn_of_ends(&open);
         self.warn_of_machines();
-        self.probe_the_silent();
+        self.probes.probe_the_silent(&self.core, &self.polls);
         if let Err(error) = self.handovers.tend(self, &open) {
             tracing::warn!(%error, "cannot close the lease of a machine that was replaced; trying again");
         }
@@ -269,98 +257,19 @@ impl Buyer {
                 lost: self.machines.verdict(purchase, chain_age).is_some(),
             });
             let ending = purchase.ending.filter(|_| step == Step::End);
-            let is_delayed = ending.map_or(Ok(false), |ending| self.is_end_delayed(purchase, ending))?;
+            let is_delayed =
+                ending.map_or(Ok(false), |ending| self.endings.is_end_delayed(purchase, ending))?;
             if (step == Step::TopUp || is_delayed) && access_due {
                 self.start(Step::FetchAccess, purchase.id);
             }
-            if step != Step::Wait && !is_delayed && !(step == Step::End && self.ending.contains(&purchase.id))
+            if step != Step::Wait
+                && !is_delayed
+                && !(step == Step::End && self.endings.is_under_way(purchase.id))
             {
                 self.start(step, purchase.id);
             }
         }
         Ok(open.len())
-    }
-
-    fn start(self: &Arc<Self>, step: Step, id: B256) {
-        let engine = Arc::clone(self);
-        let jobs = if step == Step::FetchAccess { &self.looks } else { &self.jobs };
-        jobs.start(id, async move {
-            let end = match engine.perform(step, id).await {
-                Ok(end) => end,
-                // It was withdrawn during the step.
-                Err(EngineError::Bid(BidError::Unknown { id: gone })) if gone == id => JobEnd::Done,
-                Err(error) => {
-                    tracing::warn!(bid = %id, ?step, %error, "a step failed");
-                    let noted = engine.update(id, |p| p.trouble = Some(error.to_string()));
-                    if let Err(error) = noted {
-                        tracing::error!(bid = %id, %error, "cannot record the problem");
-                    }
-                    JobEnd::Failed
-                }
-            };
-            engine.core.counters.step("buyer", step.as_str(), end);
-            end
-        });
-    }
-
-    async fn perform(&self, step: Step, id: B256) -> Result<JobEnd, EngineError> {
-        failpoint::reach(&["buyer", step.as_str(), "before"]);
-        let end = self.take(step, id).await?;
-        failpoint::reach(&["buyer", step.as_str(), "after"]);
-        Ok(end)
-    }
-
-    async fn take(&self, step: Step, id: B256) -> Result<JobEnd, EngineError> {
-        if matches!(step, Step::Settle | Step::TopUp | Step::Abort | Step::End | Step::Finish) {
-            self.core.require_undisputed(id).await?;
-        }
-        if step == Step::Conclude && !self.core.is_surely_over(id).await? {
-            return Ok(JobEnd::Done);
-        }
-        match step {
-            Step::Wait => {}
-            Step::Seek => match self.core.chain.deployment().require_current() {
-                Ok(()) => return self.seek(id).await,
-                // A bid that was open at the update. Only its buyer can settle it, so it needs no cancellation.
-                Err(refusal) => {
-                    self.update(id, |p| p.trouble = Some(refusal.to_string()))?;
-                    self.conclude(id, BuyerPhase::Expired)?;
-                }
-            },
-            Step::Expire => self.conclude(id, BuyerPhase::Expired)?,
-            Step::SeekAgain => self.seek_again(id)?,
-            Step::Settle => self.settle(id).await?,
-            Step::NoteLeased => self.note_leased(id)?,
-            Step::FetchAccess => return self.fetch_access(id).await,
-            Step::TopUp => self.top_up_by_itself(id).await?,
-            Step::Abort => {
-                self.core.execute_about(Call::Abort { id }, id).await?;
-                follower::refresh_lease(&self.core, id).await?;
-            }
-            Step::Finish => {
-                let sent = self.core.account.execute(Call::Finish { id }).await;
-                follower::refresh_lease(&self.core, id).await?;
-                match sent {
-                    // Its provider was faster.
-                    Ok(_) | Err(ChainError::Reverted { .. }) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            Step::End => self.end_again(id).await?,
-            Step::Leave => self.leave(id).await?,
-            Step::Conclude => {
-                self.note_end(id)?;
-                self.note_last_notice(id).await?;
-                self.report_loss(id)?;
-                self.restore_disk(id).await?;
-                self.rebid(id).await?;
-                self.keep_console(id).await?;
-                self.conclude(id, BuyerPhase::Done)?;
-                failpoint::reach(&["buyer.conclude.half"]);
-                self.core.store.archive::<ChainLease>(id.as_slice())?;
-            }
-        }
-        Ok(JobEnd::Done)
     }
 
     /// Closes the files of leases that are over and whose purchase is closed, or lost: the node ended between the two.
@@ -375,92 +284,25 @@ impl Buyer {
         Ok(())
     }
 
-    fn conclude(&self, id: B256, phase: BuyerPhase) -> Result<(), EngineError> {
-        self.core.ledger.note_archived();
-        self.update(id, |p| {
-            p.phase = phase;
-            p.access = None;
-        })?;
-        self.machines.forget(&id);
-        self.tunnels.guests.forget(id);
-        ssh::forget(&self.home, id);
-        self.auctions.close(&id);
-        Ok(self.core.store.archive::<Purchase>(id.as_slice())?)
-    }
-
-    async fn settle(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
-        let Some(accept) = &purchase.accept else {
-            return self.update(id, |p| p.phase = BuyerPhase::Seeking);
-        };
-        // A crash after sending leaves the phase at Accepted: the lease id tells whether it was carried out.
-        if self.core.chain.lease(id).await?.state != LeaseState::None {
-            return self.update(id, |p| {
-                p.phase = BuyerPhase::Settled;
-                p.settled_at = self.core.now();
-            });
+    /// Marks the open purchases if the home has just been restored. Call it before the chain is followed.
+    ///
+    /// # Errors
+    /// The store or the home cannot be written.
+    pub fn note_restore(&self) -> Result<(), EngineError> {
+        let path = self.home.restored_marker();
+        if !path.exists() {
+            return Ok(());
         }
-        let (buyer, provider) = tokio::try_join!(
-            self.core.refresh_maker(purchase.bid.order.buyer),
-            self.core.refresh_maker(accept.order.provider),
-        )?;
-        let orders = (&purchase.bid.order, &accept.order);
-        if let Err(no) = check_settle(orders.0, id, orders.1, &buyer, &provider, self.core.now()) {
-            return self.note_refused(id, &accept.order, no.name(), &no.to_string());
+        for purchase in self.core.store.all::<Purchase>()?.iter().filter(|purchase| !purchase.from_backup) {
+            let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
+            let funded_until = lease.map_or(0, |lease| lease.view.funded_until.into());
+            self.purchases.update(purchase.id, |p| {
+                (p.from_backup, p.topped_up_to) = (true, p.topped_up_to.max(funded_until))
+            })?;
         }
-        let call = Call::Settle { bid: purchase.bid.clone(), accept: accept.clone() };
-        match self.batches.send(&self.core, &purchase, call, None).await {
-            Ok(report) => {
-                tracing::info!(lease = %id, tx = %report.hash, gas = report.gas_used, "settled");
-                self.update(id, |p| {
-                    p.phase = BuyerPhase::Settled;
-                    p.settle_tx = Some(report.hash);
-                    p.settled_at = self.core.now();
-                    p.trouble = None;
-                })
-            }
-            // It may be mined, or is already in a block to come: the watcher will tell, or the deadline.
-            Err(error) if error.is_unclear() || error.revert_name() == Some("LeaseExists") => {
-                self.update(id, |p| {
-                    p.phase = BuyerPhase::Settled;
-                    p.settled_at = self.core.now();
-                    p.trouble = Some(error.to_string());
-                })
-            }
-            Err(ChainError::Reverted { name, text, .. }) => {
-                self.note_refused(id, &accept.order, &name, &text)
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// The contract does not take this accept: back to looking for another.
-    fn note_refused(&self, id: B256, accept: &Accept, name: &str, text: &str) -> Result<(), EngineError> {
-        tracing::warn!(bid = %id, name, text, "the settlement is refused; looking for another provider");
-        self.update(id, |p| {
-            p.declines.push(Decline {
-                node: accept.node,
-                provider: accept.provider,
-                offer: accept.offer,
-                rate: accept.rate,
-                code: DeclineReason::SettleRefused,
-                detail: format!("{text} ({name})"),
-                at: self.core.now(),
-                times: 1,
-            });
-            p.accept = None;
-            p.offer = None;
-            p.phase = BuyerPhase::Seeking;
-        })
-    }
-
-    pub fn purchase_of(&self, id: B256) -> Result<Purchase, EngineError> {
-        let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
-        purchase.ok_or_else(|| EngineError::from(BidError::Unknown { id }))
-    }
-
-    pub fn update(&self, id: B256, change: impl FnOnce(&mut Purchase)) -> Result<(), EngineError> {
-        let changed = self.core.store.update(id.as_slice(), change)?;
-        changed.map(|_: Purchase| ()).ok_or_else(|| EngineError::from(BidError::Unknown { id }))
+        self.core.store.put_meta(RESTORED_AT, &sublet_base::wall::unix_seconds())?;
+        self.hooks.iter().try_for_each(|hook| hook.on_restore())?;
+        fs::remove_file(&path)
+            .map_err(|source| LocalError::Home(HomeError::Io { action: "remove", path, source }).into())
     }
 }

@@ -7,7 +7,7 @@ const ENDED: [&str; 2] = ["the machine has ended by itself", "the machine is sta
 
 /// What a provider says of a machine.
 #[derive(Debug)]
-pub enum Word {
+pub enum Report {
     /// It runs, and is reached there.
     Runs(Access),
     /// It does not run, and why.
@@ -21,7 +21,7 @@ pub enum Word {
     },
 }
 
-impl Word {
+impl Report {
     /// Whether a machine that was running has ended since, and is not merely halted or on its way elsewhere.
     pub fn has_ended(&self) -> bool {
         matches!(self, Self::DoesNotRun(why) if ENDED.iter().any(|text| why.contains(text)))

@@ -163,7 +163,7 @@ pub(super) struct Verdict {
 }
 
 /// All machines, by lease: as many as this node pays for.
-pub(super) struct Machines {
+pub struct Machines {
     seen: Mutex<HashMap<B256, Machine>>,
     /// How long a machine may be unwell before its lease is ended.
     give_up_after: Duration,
@@ -195,7 +195,7 @@ impl Machines {
     }
 
     /// Whether a machine answers, and does not let this node in.
-    pub(super) fn is_locked(&self, id: B256) -> bool {
+    pub fn is_locked(&self, id: B256) -> bool {
         let machines = self.seen.lock();
         let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
         ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Locked(_)))
@@ -206,12 +206,13 @@ impl Machines {
         self.seen.lock().insert(id, Machine { looked: Some(Instant::now()), ill: None, away: true });
     }
 
-    pub(super) fn is_away(&self, id: B256) -> bool {
+    /// Whether a machine is down for a migration.
+    pub fn is_away(&self, id: B256) -> bool {
         self.seen.lock().get(&id).is_some_and(|machine| machine.away)
     }
 
     /// Notes what a look came to.
-    pub(super) fn note_look(&self, id: B256, known: Known, trouble: Option<Trouble>) {
+    pub(super) fn note_poll(&self, id: B256, known: Known, trouble: Option<Trouble>) {
         self.seen.lock().entry(id).or_default().note(known, trouble, Instant::now());
     }
 
@@ -244,9 +245,9 @@ impl Machines {
     }
 
     /// Since how many seconds a machine is not there by its provider's doing, and how that shows.
-    pub(super) fn missed(&self, id: &B256) -> Option<(u64, String)> {
+    pub fn missed(&self, id: B256) -> Option<(u64, String)> {
         let machines = self.seen.lock();
-        let ill = machines.get(id)?.ill.as_ref()?;
+        let ill = machines.get(&id)?.ill.as_ref()?;
         Some((ill.proven?.elapsed().as_secs(), ill.trouble.text().to_owned()))
     }
 
@@ -326,7 +327,7 @@ mod tests {
     fn nobody_is_advised_to_end_a_machine_that_merely_starts() {
         let (machines, why) = (Machines::new(GIVE_UP), String::new);
         let advises = |trouble| {
-            machines.note_look(B256::ZERO, Known { reached: true, starts: true }, Some(trouble));
+            machines.note_poll(B256::ZERO, Known { reached: true, starts: true }, Some(trouble));
             machines.warning(B256::ZERO).unwrap().contains("sublet lease close")
         };
         assert!(![Trouble::Unseen(why()), Trouble::Gone(why())].into_iter().any(advises));

@@ -5,13 +5,13 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use sublet_base::history::{Outcome, Role};
-use sublet_core::{EngineError, pace::Pace};
+use sublet_core::{Core, EngineError, pace::Pace};
 use sublet_market::{EndReason, MarketEvent, TradeRequest};
-use sublet_runtime::JobEnd;
+use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::Instant;
 
-use super::Buyer;
+use crate::purchases::Purchases;
 
 /// How often one of the silent is asked whether it is back.
 const PROBE_EVERY: Duration = Duration::from_secs(20);
@@ -33,6 +33,22 @@ impl Probes {
         *last = Some(now);
         *turn = turn.wrapping_add(1);
         next
+    }
+
+    /// Asks one of the silent providers something that costs it nothing, now and then: one that is back takes part in
+    /// the next bid as if nothing had been.
+    pub(super) fn probe_the_silent(&self, core: &Arc<Core>, jobs: &Arc<Jobs>) {
+        let silent = || core.partners.silent(core.now());
+        let Some((provider, node)) = self.next(Instant::now(), silent) else { return };
+        let core = Arc::clone(core);
+        jobs.start(node, async move {
+            let question = TradeRequest::Console { lease: B256::ZERO };
+            if core.p2p.request(node, Vec::new(), question).await.is_ok() {
+                tracing::debug!(%provider, "a provider that was silent answers again");
+                core.partners.note_answer(provider, node, core.now());
+            }
+            JobEnd::Done
+        });
     }
 }
 
@@ -63,40 +79,14 @@ fn failure(purchase: &Purchase, lease: &ChainLease, pace: &Pace) -> Option<(Outc
     Some((outcome, end.at))
 }
 
-impl Buyer {
-    /// Notes what a provider's lease, or its silence, came to.
-    pub(super) fn note_provider(&self, provider: Address, node: B256, outcome: Outcome, at: u64) {
-        self.core.partners.note(Role::Provider, provider, node, outcome, at);
+/// The lease is over: who failed is remembered.
+pub(super) fn note_end(core: &Core, purchases: &Purchases, id: B256) -> Result<(), EngineError> {
+    let Some(lease) = core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
+    let Some(node) = lease.provider_node() else { return Ok(()) };
+    if let Some((outcome, at)) = failure(&purchases.get(id)?, &lease, &core.pace) {
+        core.partners.note(Role::Provider, lease.view.provider, node, outcome, at);
     }
-
-    /// The lease is over: who failed is remembered.
-    pub(super) fn note_end(&self, id: B256) -> Result<(), EngineError> {
-        let lease = self.core.store.get::<ChainLease>(id.as_slice())?;
-        let Some((lease, node)) = lease.and_then(|lease| lease.provider_node().map(|node| (lease, node)))
-        else {
-            return Ok(());
-        };
-        if let Some((outcome, at)) = failure(&self.purchase_of(id)?, &lease, &self.core.pace) {
-            self.note_provider(lease.view.provider, node, outcome, at);
-        }
-        Ok(())
-    }
-
-    /// Asks one of the silent providers something that costs it nothing, now and then: one that is back takes part in
-    /// the next bid as if nothing had been.
-    pub(super) fn probe_the_silent(self: &Arc<Self>) {
-        let silent = || self.core.partners.silent(self.core.now());
-        let Some((provider, node)) = self.probes.next(Instant::now(), silent) else { return };
-        let engine = Arc::clone(self);
-        self.looks.start(node, async move {
-            let question = TradeRequest::Console { lease: B256::ZERO };
-            if engine.core.p2p.request(node, Vec::new(), question).await.is_ok() {
-                tracing::debug!(%provider, "a provider that was silent answers again");
-                engine.core.partners.note_answer(provider, node, engine.core.now());
-            }
-            JobEnd::Done
-        });
-    }
+    Ok(())
 }
 
 #[cfg(test)]

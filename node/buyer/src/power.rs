@@ -2,53 +2,37 @@
 //! trade protocol.
 //!
 //! That the machine is to stand still is on disk before anybody is told, so that its silence is never taken for its death.
-//! Each look at the machine compares what its provider says with that, and says it again where they differ: an order that
+//! Each poll of the machine compares what its provider says with that, and says it again where they differ: an order that
 //! got lost is carried out all the same.
-
-mod delay;
 
 use std::time::Duration;
 
 use alloy_primitives::B256;
-use sublet_core::{
-    EngineError,
-    error::{AccessError, LeaseError},
-};
+use sublet_core::{EngineError, error::AccessError, moves::inquire, node_key};
 use sublet_market::{
-    DeclineCode, LeaseState, Power, STOPPED, STOPPING, Snapshot, SnapshotAction, TradeRequest, TradeResponse,
+    Power, STOPPED, STOPPING, Snapshot, SnapshotAction, TradeRequest, TradeResponse,
+    inquiry::{Inquiry, Reply},
+    ports::{PortChange, PortSet},
+    stop::StopNotice,
 };
-use sublet_p2p::RequestError;
 use sublet_store::{ChainLease, Purchase};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use self::delay::Delay;
-use super::{Buyer, adopt::require_machine, machine_report::Word, machines::Trouble};
+use crate::{
+    Buyer,
+    delay::Delay,
+    machine_report::Report,
+    machines::Trouble,
+    orders::{OrderError, accepted, send_order},
+    purchases::WAIT_INTERVAL,
+};
 
 /// How long a machine may take to stop or to start while somebody waits for it.
 const DONE_WITHIN: Duration = Duration::from_secs(300);
-/// From a login to the block that says that the machine runs: one or two blocks.
-const BEGINS_WITHIN: Duration = Duration::from_secs(20);
-const ASK_EVERY: Duration = Duration::from_millis(500);
-
-/// How a provider's node has answered an order.
-pub(super) enum Told {
-    Taken(Box<TradeResponse>),
-    /// It may do so later, and why it does not now.
-    NotNow(String),
-    /// It will not.
-    Refused(String),
-}
-
-impl From<Result<TradeResponse, RequestError>> for Told {
-    fn from(answer: Result<TradeResponse, RequestError>) -> Self {
-        match answer {
-            Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => Self::NotNow(no.detail),
-            Ok(TradeResponse::Declined(no)) => Self::Refused(no.detail),
-            Ok(answer) => Self::Taken(Box::new(answer)),
-            Err(error) => Self::NotNow(error.to_string()),
-        }
-    }
-}
+/// How long a provider may take to accept a notice.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+/// How long a notice holds for a machine that migrates, seconds.
+const WHILE_MIGRATING: u64 = 60;
 
 impl Buyer {
     /// Stops, starts or reboots the machine of a running lease of ours, and returns when that is done.
@@ -60,22 +44,22 @@ impl Buyer {
         if power == Power::Stop {
             self.handovers.before_stop(self, id).await?;
         }
-        let (before, node) = self.started(id).await?;
+        let (before, node) = self.purchases.started(id).await?;
         if power != Power::Start {
-            for hook in &self.hooks {
+            for hook in self.hooks.iter() {
                 hook.before_shutdown(self, &before, None).await?;
             }
         }
         self.want_stopped(id, power == Power::Stop)?;
         Box::pin(self.send_stop_notice(id, node)).await?;
-        match self.tell(node, TradeRequest::Power { lease: id, power }).await {
-            Told::Taken(_) => {}
-            Told::Refused(why) => {
+        match send_order(&self.core, node, TradeRequest::Power { lease: id, power }).await {
+            Ok(_) => {}
+            Err(OrderError::Refused(why)) => {
                 self.want_stopped(id, before.stopped)?;
                 Box::pin(self.send_stop_notice(id, node)).await?;
                 return Err(AccessError::PowerRefused { power, why }.into());
             }
-            Told::NotNow(why) => {
+            Err(OrderError::NotNow(why)) => {
                 let then = match power {
                     Power::Reboot => "try again in a moment",
                     _ => "this node tells it again until it is done: see `sublet lease show`",
@@ -93,31 +77,26 @@ impl Buyer {
     /// When there is no such machine, or its provider does not do it.
     pub async fn snapshots(&self, id: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, EngineError> {
         action.check().map_err(EngineError::input)?;
-        let (purchase, node) = self.started(id).await?;
+        let (purchase, node) = self.purchases.started(id).await?;
         if let SnapshotAction::Restore(name) = &action {
-            for hook in &self.hooks {
+            for hook in self.hooks.iter() {
                 hook.before_shutdown(self, &purchase, Some(name)).await?;
             }
         }
         let restores = matches!(action, SnapshotAction::Restore(_));
         if restores && !purchase.stopped {
-            self.update(id, |purchase| purchase.downtimes.note(self.core.now(), Some(self.started_by())))?;
+            self.purchases
+                .update(id, |purchase| purchase.downtimes.note(self.core.now(), Some(self.started_by())))?;
             Box::pin(self.send_stop_notice(id, node)).await?;
         }
-        let (begun, order) = (Instant::now(), TradeRequest::Snapshots { lease: id, action: action.clone() });
+        let begun = Instant::now();
+        let order = TradeRequest::Snapshots { lease: id, action: action.clone() };
         let answer = self.core.p2p.request(node, Vec::new(), order).await;
         if let Some(delay) = Delay::of_snapshots(&action, &answer, begun.elapsed(), purchase.called()) {
             return Err(delay.into());
         }
-        let all = match Told::from(answer) {
-            Told::Taken(answer) => match *answer {
-                TradeResponse::Snapshots(all) => all,
-                _ => return Err(AccessError::ProviderAnswerInvalid.into()),
-            },
-            Told::Refused(why) => return Err(AccessError::ProviderRefuses { why }.into()),
-            Told::NotNow(why) => {
-                return Err(AccessError::ProviderBusy { why }.into());
-            }
+        let TradeResponse::Snapshots(all) = accepted(answer)? else {
+            return Err(AccessError::ProviderAnswerInvalid.into());
         };
         if restores && !purchase.stopped {
             self.machines.forget(&id);
@@ -131,66 +110,6 @@ impl Buyer {
         Ok(all)
     }
 
-    /// [`Buyer::running`] for a lease that begins just now: its machine can be reached a moment before it is billed.
-    pub async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
-        self.until_billed(id).await?;
-        Box::pin(self.refuse_unstarted(id)).await?;
-        self.running(id).and_then(|running| require_machine(&running.0).map(|()| running))
-    }
-
-    /// Explains why nothing can be done with a lease of ours that is not billed yet.
-    ///
-    /// # Errors
-    /// Its machine has not started. The error has its provider's reason.
-    pub async fn refuse_unstarted(&self, id: B256) -> Result<(), EngineError> {
-        let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
-        let node = lease.filter(|it| it.view.state == LeaseState::Opened).and_then(|it| it.provider_node());
-        let Some(node) = node else { return Ok(()) };
-        let Some(purchase) = self.core.store.find::<Purchase>(id.as_slice())? else { return Ok(()) };
-        let why = match self.ask_state(&purchase, node).await {
-            Word::Runs(_) => "its activation is not confirmed on chain".to_owned(),
-            Word::DoesNotRun(why) | Word::None { why, .. } => why,
-        };
-        // It may have started while its provider was asked.
-        if self.is_opened(id)? {
-            Err(Delay::NotStarted { called: purchase.called(), why }.into())
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Gives a lease that is opened some blocks to become active.
-    pub(super) async fn until_billed(&self, id: B256) -> Result<(), EngineError> {
-        let deadline = Instant::now() + BEGINS_WITHIN;
-        while self.is_opened(id)? && Instant::now() < deadline {
-            sleep(ASK_EVERY).await;
-        }
-        Ok(())
-    }
-
-    /// Whether a lease waits for its activation, as far as this node has read the chain.
-    pub(super) fn is_opened(&self, id: B256) -> Result<bool, EngineError> {
-        let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
-        Ok(lease.is_some_and(|lease| lease.view.state == LeaseState::Opened))
-    }
-
-    /// A lease of ours whose machine is paid for, and its provider's node.
-    pub fn running(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
-        let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
-        let lease = lease
-            .filter(|lease| lease.view.buyer == self.core.account.maker())
-            .ok_or(LeaseError::NotBought { id })?;
-        if lease.view.state != LeaseState::Active {
-            let state = lease.view.state;
-            return Err(LeaseError::NoMachine { id, state: state.to_string() }.into());
-        }
-        if !lease.view.is_paid(self.core.now()) {
-            return Err(LeaseError::FundsEnded { id }.into());
-        }
-        let node = lease.provider_node().ok_or(LeaseError::ProviderUnknown { id })?;
-        Ok((self.purchase_of(id)?, node))
-    }
-
     /// When a machine that starts now is to answer, chain time.
     fn started_by(&self) -> u64 {
         self.core.now().saturating_add(DONE_WITHIN.as_secs())
@@ -198,7 +117,7 @@ impl Buyer {
 
     fn want_stopped(&self, id: B256, stopped: bool) -> Result<(), EngineError> {
         let up_by = (!stopped).then(|| self.started_by());
-        self.update(id, |purchase| {
+        self.purchases.update(id, |purchase| {
             purchase.downtimes.note(self.core.now(), up_by);
             purchase.stopped = stopped;
             purchase.access = None;
@@ -209,21 +128,17 @@ impl Buyer {
         Ok(())
     }
 
-    pub(super) async fn tell(&self, node: B256, order: TradeRequest) -> Told {
-        self.core.p2p.request(node, Vec::new(), order).await.into()
-    }
-
     /// Waits until the provider says that the machine is as it is wanted, and the services admit it.
     async fn until_done(&self, id: B256, node: B256, power: Power) -> Result<(), EngineError> {
         let deadline = Instant::now() + DONE_WITHIN;
         loop {
-            let (purchase, _) = self.running(id)?;
+            let (purchase, _) = self.purchases.running(id)?;
             if purchase.stopped != (power == Power::Stop) {
                 return Err(AccessError::PowerOverridden { power }.into());
             }
-            let why = match (power, self.ask_state(&purchase, node).await) {
-                (Power::Stop, Word::DoesNotRun(why)) if why.contains(STOPPED) => break,
-                (Power::Start | Power::Reboot, Word::Runs(access)) => match self
+            let why = match (power, self.purchases.ask_state(&purchase, node).await) {
+                (Power::Stop, Report::DoesNotRun(why)) if why.contains(STOPPED) => break,
+                (Power::Start | Power::Reboot, Report::Runs(access)) => match self
                     .admitted(&purchase, node, access)
                     .await
                 {
@@ -233,38 +148,84 @@ impl Buyer {
                         return Err(AccessError::RunsWithoutLogin { why: trouble.text().to_owned() }.into());
                     }
                 },
-                (_, Word::DoesNotRun(why) | Word::None { why, .. }) => why,
-                (Power::Stop, Word::Runs(_)) => "the machine runs still".to_owned(),
+                (_, Report::DoesNotRun(why) | Report::None { why, .. }) => why,
+                (Power::Stop, Report::Runs(_)) => "the machine runs still".to_owned(),
             };
             if Instant::now() >= deadline {
                 let after = DONE_WITHIN.as_secs();
                 return Err(AccessError::PowerTimedOut { after, why, id }.into());
             }
-            sleep(ASK_EVERY).await;
+            sleep(WAIT_INTERVAL).await;
         }
         // Where it is reached is known at once.
         Box::pin(self.fetch_access(id)).await.map(drop)
     }
 
-    /// Says again what is wanted where the provider's word on a machine is not that.
-    pub(super) async fn repeat_power(&self, lease: B256, node: B256, word: &Word) -> Result<(), EngineError> {
+    /// Says again what is wanted where the provider's report on a machine is not that.
+    pub(super) async fn repeat_power(
+        &self,
+        lease: B256,
+        node: B256,
+        report: &Report,
+    ) -> Result<(), EngineError> {
         // Read after the provider has spoken: what its owner wants may have changed until then, and came first.
         let Some(Purchase { stopped, .. }) = self.core.store.get::<Purchase>(lease.as_slice())? else {
             return Ok(());
         };
-        let power = match word {
-            Word::Runs(_) if stopped => Power::Stop,
-            Word::DoesNotRun(why) if !stopped && is_as_asked(why) => Power::Start,
+        let power = match report {
+            Report::Runs(_) if stopped => Power::Stop,
+            Report::DoesNotRun(why) if !stopped && is_as_asked(why) => Power::Start,
             _ => return Ok(()),
         };
         tracing::info!(%lease, %power, "telling the provider again what the machine is to do");
         Box::pin(self.send_stop_notice(lease, node)).await?;
-        if let Told::NotNow(why) | Told::Refused(why) =
-            self.tell(node, TradeRequest::Power { lease, power }).await
-        {
-            tracing::warn!(%lease, %power, why, "the provider does not do what the machine is to do");
+        if let Err(why) = send_order(&self.core, node, TradeRequest::Power { lease, power }).await {
+            tracing::warn!(%lease, %power, %why, "the provider does not do what the machine is to do");
         }
         Ok(())
+    }
+
+    /// The current stop notice of a lease, or `None` unless this node has bought it with an uptime promise. With it, time in which
+    /// this node wanted a machine down does not count against its provider.
+    ///
+    /// It ends with the lease's funds: that bounds what a provider gains by showing an old one while this node is away.
+    pub fn stop_notice(&self, lease: B256) -> Result<Option<StopNotice>, EngineError> {
+        let store = &self.core.store;
+        let key = lease.as_slice();
+        let purchase = store.get::<Purchase>(key)?.filter(|one| !one.bid.order.arbiter.is_zero());
+        let Some((purchase, known)) = purchase.zip(store.get::<ChainLease>(key)?) else { return Ok(None) };
+        let migrating = if self.handovers.is_moving(self, lease)? {
+            self.core.now().saturating_add(WHILE_MIGRATING)
+        } else {
+            0
+        };
+        let until = purchase.downtimes.until().max(purchase.maintenance.until).max(migrating);
+        let until = until.min(known.view.funded_until.into());
+        Ok(Some(StopNotice {
+            lease,
+            until,
+            signature: node_key::sign(&self.home, &StopNotice::signed(lease, until))?,
+        }))
+    }
+
+    /// Leaves the current notice with the provider, who shows it to validators while this node is away.
+    pub(super) async fn send_stop_notice(&self, lease: B256, provider: B256) -> Result<(), EngineError> {
+        let Some(notice) = self.stop_notice(lease)? else { return Ok(()) };
+        let sent =
+            timeout(ANSWER_LIMIT, inquire(&self.core, provider, lease, &Inquiry::Stopped(notice))).await;
+        if !matches!(sent, Ok(Ok((Reply::Noted, _)))) {
+            tracing::debug!(%lease, "the provider has not taken the stop notice; validators get it from this node");
+        }
+        Ok(())
+    }
+
+    /// Has the provider make the change, and returns the ports that are open then. After an error it may have been made all the
+    /// same, and can be repeated.
+    ///
+    /// # Errors
+    /// No such machine, it is migrating, it cannot have these ports, or its provider does not answer.
+    pub async fn change_ports(&self, id: B256, change: &PortChange) -> Result<PortSet, EngineError> {
+        self.ports.change(id, change, || self.handovers.has_destination(self, id)).await
     }
 }
 
@@ -273,13 +234,13 @@ fn is_as_asked(why: &str) -> bool {
 }
 
 /// What is wrong with a machine that is to stand still.
-pub(super) fn trouble_of_stopped(word: Word) -> Option<Trouble> {
-    match word {
+pub(super) fn trouble_of_stopped(report: Report) -> Option<Trouble> {
+    match report {
         // It is told to stop again.
-        Word::Runs(_) => None,
-        Word::DoesNotRun(why) if is_as_asked(&why) => None,
-        Word::DoesNotRun(why) => Some(Trouble::Gone(why)),
-        Word::None { why, .. } => Some(Trouble::Unseen(why)),
+        Report::Runs(_) => None,
+        Report::DoesNotRun(why) if is_as_asked(&why) => None,
+        Report::DoesNotRun(why) => Some(Trouble::Gone(why)),
+        Report::None { why, .. } => Some(Trouble::Unseen(why)),
     }
 }
 
@@ -289,11 +250,11 @@ mod tests {
 
     #[test]
     fn a_machine_that_stands_still_as_asked_is_well_and_silence_closes_nothing() {
-        let says = |text: &str| trouble_of_stopped(Word::DoesNotRun(format!("the provider says: {text}")));
+        let says = |text: &str| trouble_of_stopped(Report::DoesNotRun(format!("the provider says: {text}")));
         assert_eq!((says(STOPPED), says(STOPPING)), (None, None));
         assert!(matches!(says("the machine is gone"), Some(Trouble::Gone(_))));
         assert!(matches!(
-            trouble_of_stopped(Word::None { why: "away".into(), answered: false }),
+            trouble_of_stopped(Report::None { why: "away".into(), answered: false }),
             Some(Trouble::Unseen(_))
         ));
     }

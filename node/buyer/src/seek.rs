@@ -7,29 +7,36 @@
 //! providers see on chain. A no that cannot change is final for this bid; any other is asked again after a pause that
 //! doubles.
 
-use std::time::Duration;
+pub mod ask;
+
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use sublet_base::{failpoint, history::Outcome, phase::BuyerPhase};
-use sublet_core::EngineError;
+use sublet_base::{
+    failpoint,
+    history::{Outcome, Role},
+    phase::BuyerPhase,
+};
+use sublet_core::{Core, EngineError};
 use sublet_market::{Accept, Quote, Signed};
 use sublet_runtime::JobEnd;
 use sublet_store::{DeclineReason, Purchase};
 use tokio::time::Instant;
 
-use super::{
-    Buyer,
-    ask::Answer,
-    candidates::{note_answered, note_asked, note_decline},
+use crate::{
+    bids::announce_again,
+    candidates::{Candidates, note_answered, note_asked, note_decline},
     decide::is_bid_over,
+    hooks::{Answer, Hooks},
     mandates::settle_from,
+    purchases::Purchases,
 };
 
 /// Providers asked in one round: enough to get past many that keep silent, few enough to end with the bid.
-const MOST_ASKED: usize = 24;
+const MAX_ASKED: usize = 24;
 /// Questions under way at once.
-const MOST_OPEN: usize = 8;
+const MAX_OPEN: usize = 8;
 /// How long a provider is asked alone.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 /// How long an accept waits for the answer of a better offer, from when that was asked.
@@ -46,6 +53,7 @@ struct Open {
 }
 
 /// One round of asking.
+#[derive(Default)]
 struct Round<'a> {
     answers: FuturesUnordered<BoxFuture<'a, (Quote, Result<Answer, EngineError>)>>,
     open: Vec<Open>,
@@ -55,19 +63,43 @@ struct Round<'a> {
     best: Option<(Quote, Signed<Accept>)>,
 }
 
-impl Buyer {
+/// Asks providers until one accepts a bid.
+pub(crate) struct Seeker {
+    core: Arc<Core>,
+    hooks: Hooks,
+    purchases: Arc<Purchases>,
+    candidates: Arc<Candidates>,
+}
+
+impl Seeker {
+    pub(crate) fn new(
+        core: &Arc<Core>,
+        hooks: &Hooks,
+        purchases: &Arc<Purchases>,
+        candidates: &Arc<Candidates>,
+    ) -> Self {
+        Self {
+            core: core.clone(),
+            hooks: hooks.clone(),
+            purchases: purchases.clone(),
+            candidates: candidates.clone(),
+        }
+    }
+
     /// One round of asking. Ends with the purchase accepted, or with new declines noted.
     pub(super) async fn seek(&self, id: B256) -> Result<JobEnd, EngineError> {
-        let purchase = self.purchase_of(id)?;
-        let collecting = self.auctions.collecting(id, || self.next_to_ask(&purchase, &[], 0).is_some());
+        let purchase = self.purchases.get(id)?;
+        let collecting = self
+            .candidates
+            .auctions
+            .collecting(id, || self.candidates.next_to_ask(&purchase, &[], 0).is_some());
         // Whoever waits for what is sold on does not wait twice.
         if !collecting.is_zero() && purchase.serves.is_none() {
             tokio::time::sleep(collecting.min(COLLECT_NAP)).await;
             return Ok(JobEnd::Later(Duration::ZERO));
         }
-        self.announce_again(&purchase).await;
-        let mut round =
-            Round { answers: FuturesUnordered::new(), open: Vec::new(), asked: Vec::new(), best: None };
+        announce_again(&self.core, &purchase).await;
+        let mut round = Round::default();
         let taken = loop {
             let Some(now) = self.still_seeking(id)? else { return Ok(JobEnd::Done) };
             let pause = match round.best.take() {
@@ -115,11 +147,13 @@ impl Buyer {
         now: &Purchase,
         round: &mut Round<'a>,
     ) -> Result<(), EngineError> {
-        if round.open.len() >= MOST_OPEN || round.asked.len() >= MOST_ASKED {
+        if round.open.len() >= MAX_OPEN || round.asked.len() >= MAX_ASKED {
             return Ok(());
         }
-        let Some(quote) = self.next_to_ask(now, &round.asked, round.asked.len()) else { return Ok(()) };
-        self.update(purchase.id, |p| note_asked(p, &quote))?;
+        let Some(quote) = self.candidates.next_to_ask(now, &round.asked, round.asked.len()) else {
+            return Ok(());
+        };
+        self.purchases.update(purchase.id, |p| note_asked(p, &quote))?;
         round.asked.push(quote.offer.order.provider);
         round.open.push(Open { quote: quote.clone(), asked: Instant::now() });
         round.answers.push(Box::pin(async move {
@@ -136,7 +170,8 @@ impl Buyer {
         quote: Quote,
         answer: Answer,
     ) -> Result<(), EngineError> {
-        let (provider, node) = (quote.offer.order.provider, quote.offer.order.node);
+        let provider = quote.offer.order.provider;
+        let node = quote.offer.order.node;
         round.open.retain(|open| open.quote.digest != quote.digest);
         match answer {
             Answer::Accepted(accept) => {
@@ -147,14 +182,15 @@ impl Buyer {
                 }
             }
             Answer::Declined { code, detail } => {
-                let (silent, at) = (code == DeclineReason::Unreachable, self.core.now());
+                let silent = code == DeclineReason::Unreachable;
+                let at = self.core.now();
                 if silent {
-                    self.note_provider(provider, node, Outcome::Unanswered, at);
+                    self.core.partners.note(Role::Provider, provider, node, Outcome::Unanswered, at);
                 } else {
                     self.core.partners.note_answer(provider, node, at);
                 }
                 tracing::info!(bid = %id, %code, detail, "a provider declined");
-                self.update(id, |p| {
+                self.purchases.update(id, |p| {
                     if !silent {
                         note_answered(p, &quote);
                     }
@@ -167,13 +203,14 @@ impl Buyer {
 
     /// Who has had its time and kept silent is named among the declines, and asked after the others by the next bid.
     fn note_left_open(&self, id: B256, round: &Round<'_>) -> Result<(), EngineError> {
-        let (clock, at) = (Instant::now(), self.core.now());
+        let clock = Instant::now();
+        let at = self.core.now();
         let silent = |open: &&Open| clock - open.asked >= PATIENCE;
         for Open { quote, asked } in round.open.iter().filter(silent) {
             let offer = &quote.offer.order;
-            self.note_provider(offer.provider, offer.node, Outcome::Unanswered, at);
+            self.core.partners.note(Role::Provider, offer.provider, offer.node, Outcome::Unanswered, at);
             let detail = format!("no answer within {} s", (clock - *asked).as_secs());
-            self.update(id, |p| note_decline(p, quote, DeclineReason::Unreachable, detail, at))?;
+            self.purchases.update(id, |p| note_decline(p, quote, DeclineReason::Unreachable, detail, at))?;
         }
         Ok(())
     }
@@ -182,7 +219,7 @@ impl Buyer {
         failpoint::reach(&["buyer.seek.accepted"]);
         tracing::info!(bid = %id, rate = accept.order.rate, "a provider accepted");
         let now = self.core.now();
-        self.update(id, |p| {
+        self.purchases.update(id, |p| {
             note_answered(p, &quote);
             // Cancelled while we asked: the accept lapses by itself.
             if p.phase == BuyerPhase::Seeking && p.ending.is_none() {
@@ -218,8 +255,7 @@ mod tests {
         let (bid, second) = (B256::ZERO, Duration::from_secs(1));
         let at = |rate, asked| Open { quote: Quote { rate, ..quote() }, asked };
         let accepted = Quote { rate: 900, ..quote() };
-        let mut round =
-            Round { answers: FuturesUnordered::new(), open: Vec::new(), asked: Vec::new(), best: None };
+        let mut round = Round::default();
         assert_eq!(round.worth_waiting(&accepted, bid, now), None);
         round.open = vec![at(950, now)];
         assert_eq!(round.worth_waiting(&accepted, bid, now), None, "it is dearer");

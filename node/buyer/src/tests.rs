@@ -15,7 +15,7 @@ use sublet_market::{
 };
 use sublet_store::{ChainLease, LeaseEnd, Purchase};
 
-use crate::{leave::refund_covers_reject, rebid::like};
+use crate::{end::leave::refund_covers_reject, rebid::like};
 
 const START: u32 = 1_000_050;
 const NOW: u64 = START as u64;

@@ -12,18 +12,12 @@ use std::{fs, io, time::Duration};
 
 use alloy_primitives::B256;
 use argon2::{Algorithm, Argon2, Params, Version};
-use sublet_core::{
-    EngineError,
-    error::{AccessError, TrialError},
-    random,
-};
-use sublet_market::{Offer, Resources, TunnelRefusal, TunnelRequest, TunnelTarget};
+use sublet_core::{EngineError, error::TrialError, random};
+use sublet_market::Resources;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::{Instant, timeout},
 };
-
-use super::Buyer;
 
 /// What every hash is salted with; `guest/prove` has the same.
 pub const SALT: &str = "sublet-trial";
@@ -32,8 +26,6 @@ const MOST_ANSWERED: u64 = 512;
 /// A machine boots first, maybe under emulation.
 const BOOTS_WITHIN: Duration = Duration::from_secs(120);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
-/// What gossip has lost comes with the next comparison of books.
-const NEXT_VERSION_WITHIN: Duration = Duration::from_secs(70);
 
 /// The first works need so much less memory than the last.
 const SMALL: u32 = 8;
@@ -98,50 +90,6 @@ impl Times {
             together: self.together.min(other.together),
             whole: self.whole.min(other.whole),
             here: self.here.min(other.here),
-        }
-    }
-}
-
-impl Buyer {
-    /// Has the provider of an offer boot one unit of it, which proves what it has.
-    ///
-    /// # Errors
-    /// The offer is not known, its provider lets nobody try it now, or the unit does not answer.
-    pub async fn try_offer(&self, offer: B256) -> Result<Tried, EngineError> {
-        let known = self.core.market.book().offer(&offer);
-        let order = known.ok_or(TrialError::UnknownOffer { offer })?.order;
-        let open = |lease| {
-            self.tunnels.open_vouched(order.node, TunnelRequest { lease, target: TunnelTarget::Trial })
-        };
-        let stream = match open(offer).await {
-            // A provider that has restarted knows only the version that it has signed since.
-            Err(EngineError::Access(AccessError::TunnelRefused(TunnelRefusal::NotYours))) => {
-                let newer = timeout(NEXT_VERSION_WITHIN, self.next_version(&order))
-                    .await
-                    .map_err(|_| TrialError::StaleOffer)?;
-                open(newer).await?
-            }
-            opened => opened?,
-        };
-        try_unit(stream, &order.unit).await
-    }
-
-    /// Waits for a later version of an offer, and returns its digest.
-    async fn next_version(&self, old: &Offer) -> B256 {
-        let is_later =
-            |new: &Offer| (new.provider, new.series) == (old.provider, old.series) && new.seq > old.seq;
-        loop {
-            let found = self
-                .core
-                .market
-                .book()
-                .offers()
-                .find(|(_, new)| is_later(&new.order))
-                .map(|(digest, _)| digest);
-            if let Some(digest) = found {
-                return digest;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }

@@ -9,7 +9,10 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use sublet_chain::{Balances, Call, Chain, ChainError, Denial, TxReport};
 use sublet_keys::WalletSigner;
-use sublet_market::{Order, OrderSignature, Signed, SignedCall, Token, sponsor::VoucherTerms};
+use sublet_market::{
+    Order, OrderSignature, Signed, SignedCall, Token,
+    sponsor::{VoucherState, VoucherTerms},
+};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{EngineError, counters::Counters};
@@ -262,6 +265,7 @@ impl Account {
         .into())
     }
 
+    /// Refuses a wallet `command` that only the maker's own key may run.
     pub fn require_own_key(&self, command: &str) -> Result<(), EngineError> {
         let Some(key) = self.operator() else { return Ok(()) };
         if self.known_voucher().is_some() {
@@ -293,7 +297,7 @@ impl Account {
     }
 
     /// Signs a call of the Market, to be made for a voucher's account.
-    pub(crate) async fn through_voucher(&self, account: Address, inner: Call) -> Result<Call, ChainError> {
+    pub async fn through_voucher(&self, account: Address, inner: Call) -> Result<Call, ChainError> {
         let call = self.chain.to_sign(&inner, self.chain.now().saturating_add(SPONSORED_CALL_LIFE));
         let signature = self.sign_digest(call.digest(&self.chain.domain())).await?;
         Ok(Call::Sponsored { account, call: SignedCall { call, signature }, inner: Box::new(inner) })
@@ -316,6 +320,37 @@ impl Account {
             counters.transaction(name, &sent);
         }
         sent
+    }
+
+    /// The voucher that pays for an account for which `signer` signs. An account's own key holds none.
+    pub async fn voucher_behind(
+        &self,
+        account: Address,
+        signer: Address,
+    ) -> Result<Option<VoucherState>, ChainError> {
+        if signer == account { Ok(None) } else { self.chain.voucher(account).await }
+    }
+
+    /// The voucher that this node spends, as it is now.
+    ///
+    /// # Errors
+    /// The chain does not answer.
+    pub async fn held_voucher(&self) -> Result<Option<VoucherState>, ChainError> {
+        match self.voucher_terms().await? {
+            Some(_) => self.chain.voucher(self.maker).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Refuses a payment that this node's voucher would not make: see [`VoucherState::check`].
+    pub async fn check_held_voucher(
+        &self,
+        provider: Address,
+        needed: u128,
+        until: u64,
+    ) -> Result<(), EngineError> {
+        let Some(voucher) = self.held_voucher().await? else { return Ok(()) };
+        Ok(voucher.check(provider, needed, until, self.chain.now()).map_err(WalletError::Voucher)?)
     }
 }
 

@@ -39,7 +39,7 @@ pub fn admit_at_once(
     signer: Address,
 ) -> ControlFlow<Result<(), NotAdmitted>, OrderMessage> {
     let (maker, now) = (message.maker(), core.now());
-    let mut book = core.market.book();
+    let mut book = core.book.lock();
     let sure = |account: &Maker| signer == maker || account.free == 0 || book.is_operator(maker, signer);
     if !book.maker(&maker).is_some_and(sure) {
         return ControlFlow::Continue(message);
@@ -64,17 +64,17 @@ pub async fn admit_checked(
     signer: Address,
 ) -> Result<(), NotAdmitted> {
     let maker = message.maker();
-    core.market.book().check_without_maker(&message, &digest, core.now())?;
-    let known = core.market.book().maker(&maker).copied();
+    core.book.lock().check_without_maker(&message, &digest, core.now())?;
+    let known = core.book.lock().maker(&maker).copied();
     let account = match known {
         Some(account) => account,
         None => core.strangers.account(peer, maker).await?,
     };
     // A stranger may name anybody its maker, for free: nothing more is asked about makers that have nothing.
-    let unsure = signer != maker && account.free > 0 && !core.market.book().is_operator(maker, signer);
+    let unsure = signer != maker && account.free > 0 && !core.book.lock().is_operator(maker, signer);
     let approved = unsure && core.strangers.is_operator(peer, maker, signer).await?;
     let now = core.now();
-    let mut book = core.market.book();
+    let mut book = core.book.lock();
     if approved {
         book.set_operator(maker, signer, true);
     }

@@ -11,8 +11,7 @@ use std::{
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-
-use crate::counted::metered;
+use tokio_util::io::{InspectReader, InspectWriter};
 
 /// Bytes that went to machines and came from them, by lease, since they were last taken: as many entries as there are
 /// leases with streams.
@@ -23,7 +22,8 @@ impl Carried {
     /// The same stream, with its bytes counted for the lease.
     pub fn meter(&self, lease: B256, stream: Connection) -> Connection {
         let moved = Arc::clone(self.0.lock().entry(lease).or_default());
-        metered(stream, moved)
+        let count = move |bytes: &[u8]| _ = moved.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        Box::new(InspectWriter::new(InspectReader::new(stream, count.clone()), count))
     }
 
     /// What was carried for a lease since this was last called.

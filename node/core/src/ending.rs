@@ -11,6 +11,7 @@ use super::{Core, EngineError, follower};
 pub struct UnderWay(Mutex<Vec<B256>>);
 
 impl UnderWay {
+    /// Whether a command is working on a lease.
     pub fn contains(&self, id: &B256) -> bool {
         self.0.lock().contains(id)
     }

@@ -74,7 +74,9 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
                 && (looked.elapsed() >= LOOK_AGAIN_AS_BUYER || !only_buys_at_rest(&core))
             {
                 looked = Instant::now();
-                look_again(&core).await;
+                if let Err(error) = refresh_changed_leases(&core).await {
+                    tracing::debug!(%error, "cannot read the open leases again; trying again later");
+                }
             }
         }
         let mut pause = Duration::from_millis(200);
@@ -130,12 +132,6 @@ fn only_buys_at_rest(core: &Core) -> bool {
 }
 
 /// Reads every open lease: of several endpoints behind one address, one that was behind may have left out an event.
-async fn look_again(core: &Core) {
-    if let Err(error) = refresh_changed_leases(core).await {
-        tracing::debug!(%error, "cannot read the open leases again; trying again later");
-    }
-}
-
 /// The answer for many leases at once may be of an old block, so it only tells which of them to read.
 async fn refresh_changed_leases(core: &Core) -> Result<(), EngineError> {
     let open = core.store.all::<ChainLease>()?;
@@ -188,7 +184,7 @@ async fn apply(core: &Core, event: &ChainEvent) -> Result<(), EngineError> {
         ChainEvent::Head(head) => {
             core.seen.set_caught_up_at(head.timestamp);
             let us = core.account.maker();
-            let mut book = core.market.book();
+            let mut book = core.book.lock();
             book.expire(head.timestamp);
             // Strangers without an order here are read again when they send one.
             book.retain_makers(|maker| *maker == us);
@@ -245,11 +241,11 @@ async fn apply_batch(core: &Core, events: &[LoggedEvent], cursor: &Cursor) -> Re
         makers.extend(logged.event.makers());
         match &logged.event {
             MarketEvent::BidCancelled { id, .. } => {
-                core.market.book().remove_bid(*id);
+                core.book.lock().remove_bid(*id);
             }
             MarketEvent::LeaseOpened { id, buyer, provider, provider_node, .. } => {
                 {
-                    let mut book = core.market.book();
+                    let mut book = core.book.lock();
                     core.prices.note(logged, &book);
                     book.remove_bid(*id);
                 }
@@ -258,7 +254,7 @@ async fn apply_batch(core: &Core, events: &[LoggedEvent], cursor: &Cursor) -> Re
                 note_winner(core, *id, (*provider, *provider_node) == (core.account.maker(), core.node))?;
             }
             MarketEvent::OperatorSet { maker, key, approved } => {
-                core.market.book().set_operator(*maker, *key, *approved);
+                core.book.lock().set_operator(*maker, *key, *approved);
             }
             event => {
                 let parties = event.lease().and_then(|id| core.seen.parties().get(id));
@@ -418,7 +414,7 @@ async fn confirm_leases(core: &Core, read: u64) -> Result<(), EngineError> {
 
 async fn refresh_makers(core: &Core, changed: BTreeSet<Address>) -> Result<(), EngineError> {
     let followed: Vec<Address> = {
-        let book = core.market.book();
+        let book = core.book.lock();
         changed
             .into_iter()
             .filter(|maker| *maker == core.account.maker() || book.maker(maker).is_some())
@@ -426,7 +422,7 @@ async fn refresh_makers(core: &Core, changed: BTreeSet<Address>) -> Result<(), E
     };
     for some in followed.chunks(MAKERS_AT_ONCE) {
         let accounts = core.chain.makers(some.to_vec()).await?;
-        let mut book = core.market.book();
+        let mut book = core.book.lock();
         for (maker, account) in some.iter().zip(accounts) {
             book.set_maker(*maker, account);
         }

@@ -9,10 +9,8 @@ pub mod admit;
 pub mod attention;
 pub mod carried;
 pub mod chain_view;
-mod counted;
 pub mod counters;
 pub mod ending;
-pub mod errands;
 pub mod error;
 pub mod follower;
 mod gap;
@@ -21,7 +19,6 @@ pub mod hints;
 pub mod incidents;
 pub mod key_exchange;
 pub mod ledger;
-pub mod market_view;
 mod meters;
 pub mod moves;
 pub mod node_key;
@@ -29,9 +26,9 @@ pub mod pace;
 pub mod partners;
 pub mod prices;
 mod register;
+pub mod relay;
 #[cfg(any(test, feature = "test-support"))]
 pub mod samples;
-mod sponsored;
 pub mod stall;
 pub mod strangers;
 pub mod streams;
@@ -39,7 +36,10 @@ pub mod transfer;
 pub mod twin;
 pub mod vouchers;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use alloy_primitives::{Address, B256};
 use sublet_chain::{Chain, ChainError};
@@ -50,10 +50,19 @@ use sublet_store::Store;
 use tokio::sync::Notify;
 
 use self::{
-    account::Account, chain_view::ChainView, counters::Counters, ledger::Ledger, market_view::MarketView,
-    pace::Pace, partners::Partners, prices::Prices, strangers::Strangers,
+    account::Account,
+    chain_view::ChainView,
+    counters::Counters,
+    ledger::{
+        Ledger,
+        account::{Means, Reservations},
+    },
+    pace::Pace,
+    partners::Partners,
+    prices::Prices,
+    strangers::Strangers,
 };
-use crate::error::LocalError;
+use crate::error::{LocalError, WalletError};
 
 pub use self::error::EngineError;
 
@@ -100,16 +109,16 @@ pub struct Core {
     pub pace: Pace,
     /// What was seen of those that this node traded with.
     pub partners: Partners,
-    /// The orders of all.
-    pub market: MarketView,
+    /// The orders of all, which the network shares. Lock it briefly, and never across an await.
+    pub book: Arc<SharedBook>,
     /// What machines were let for.
     pub prices: Prices,
     /// Who is asked about because peers named them.
     pub strangers: Strangers,
     /// What may be spent.
     pub ledger: Ledger,
-    /// Set once the services are there.
-    pub courier: std::sync::OnceLock<std::sync::Weak<dyn errands::Courier>>,
+    /// Relays the end of a lease that its provider does not. It is set once the services are there.
+    pub end_relayer: OnceLock<Weak<dyn relay::EndRelayer>>,
 }
 
 /// One bell for each loop of the engines.
@@ -135,7 +144,7 @@ impl Core {
     /// Puts the parts together.
     pub fn new(
         Ports { chain, p2p, store, ssh, restic }: Ports,
-        shared: Arc<SharedBook>,
+        book: Arc<SharedBook>,
         (wallet, maker): (WalletSigner, Option<Address>),
         counters: Arc<Counters>,
     ) -> Arc<Self> {
@@ -158,11 +167,11 @@ impl Core {
             seen: ChainView::default(),
             pace: Pace::default(),
             partners,
-            market: MarketView::new(shared),
+            book,
             prices,
             strangers: Strangers::default(),
             ledger,
-            courier: std::sync::OnceLock::new(),
+            end_relayer: OnceLock::new(),
         })
     }
 
@@ -174,8 +183,38 @@ impl Core {
     /// Reads a maker's account from the chain and tells the book.
     pub async fn refresh_maker(&self, maker: Address) -> Result<Maker, ChainError> {
         let seen = self.chain.maker(maker).await?;
-        self.market.book().set_maker(maker, seen);
+        self.book.lock().set_maker(maker, seen);
         Ok(seen)
+    }
+
+    /// Our account as the chain has it now, and what of it is promised. Who then promises more holds
+    /// the ledger's lock.
+    pub async fn means(&self) -> Result<Means, EngineError> {
+        let mut locked = Reservations::read(&self.store)?.locked();
+        let account = self.refresh_maker(self.account.maker()).await?;
+        locked.see_all(&self.chain).await?;
+        Ok(Means { account, reserved: Reservations::read(&self.store)?.total(&locked) })
+    }
+
+    /// Refuses to take out of the Market what is promised.
+    pub async fn check_withdrawal(&self, amount: u128) -> Result<(), EngineError> {
+        let means = self.means().await?;
+        if amount <= means.left() || amount > means.account.free {
+            return Ok(());
+        }
+        Err(WalletError::Reserved { reserved: means.reserved, free: means.account.free, left: means.left() }
+            .into())
+    }
+
+    /// What is promised of our free balance, as far as the store knows: nobody is asked.
+    pub fn reserved(&self) -> Result<u128, EngineError> {
+        Ok(Reservations::read(&self.store)?.total_as_shown())
+    }
+
+    /// What to tell those who wait for the chain, if it has made no block for long.
+    #[must_use]
+    pub fn stall(&self) -> Option<String> {
+        stall::stalled(self.chain.silence())
     }
 }
 

@@ -28,10 +28,13 @@ pub const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 pub enum Request {
+    /// A step of a migration.
     Move(MoveRequest),
+    /// Any other question about a lease.
     Inquiry(Inquiry),
 }
 
+/// Writes a message as JSON, after its length.
 pub async fn write_message(
     stream: &mut (impl AsyncWrite + Unpin),
     message: &impl Serialize,
@@ -48,6 +51,7 @@ pub(crate) async fn read_message<T: DeserializeOwned>(
     read_up_to(stream, MAX_MOVE_MESSAGE_BYTES).await
 }
 
+/// Reads a message of at most `max_bytes`.
 pub async fn read_up_to<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
     max_bytes: u32,
@@ -143,6 +147,7 @@ pub fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
     MoveAnswer::NotNow("the provider cannot answer now: try again".to_owned())
 }
 
+/// A final refusal.
 pub fn never(why: &str) -> MoveAnswer {
     MoveAnswer::Refused(why.to_owned())
 }

@@ -7,7 +7,7 @@
 use std::{collections::HashMap, hash::Hash};
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_base::history::{Outcome, Partner, Role};
 use sublet_store::{Row as _, Store};
 
@@ -73,7 +73,7 @@ impl Partners {
 
     /// Notes what a trade came to at `at`, chain time. The same step may note it again.
     pub fn note(&self, role: Role, account: Address, node: B256, outcome: Outcome, at: u64) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let partner = known.entry((role, account, node)).or_insert_with(|| Partner::new(role, account, node));
         if partner.note(outcome, at) {
             self.write(partner);
@@ -88,7 +88,7 @@ impl Partners {
 
     /// A provider answered, whatever it said.
     pub fn note_answer(&self, account: Address, node: B256, now: u64) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let key = (Role::Provider, account, node);
         let Some(partner) = known.get_mut(&key) else { return };
         let silences = partner.times(Outcome::Unanswered, now);
@@ -105,7 +105,7 @@ impl Partners {
 
     /// All that is remembered as of `now`, the latest first.
     pub fn history(&self, now: u64) -> Vec<Partner> {
-        let known = self.lock().values().cloned().collect::<Vec<_>>();
+        let known = self.known.lock().values().cloned().collect::<Vec<_>>();
         let mut known: Vec<_> = known.into_iter().map(|partner| partner.as_of(now)).collect();
         known.retain(|partner| !partner.seen.is_empty());
         known.sort_by_key(|partner| (std::cmp::Reverse(partner.last_seen()), key(partner)));
@@ -120,7 +120,7 @@ impl Partners {
     /// What speaks against providers.
     pub fn doubts(&self, now: u64) -> Doubts {
         let mut doubts = Doubts::default();
-        for partner in self.lock().values().filter(|partner| partner.role == Role::Provider) {
+        for partner in self.known.lock().values().filter(|partner| partner.role == Role::Provider) {
             let doubt = doubt_about(partner, now);
             if doubt > Doubt::None {
                 raise(&mut doubts.accounts, partner.account, doubt);
@@ -133,7 +133,7 @@ impl Partners {
     /// Providers whose machines worked, the latest first.
     pub fn proven(&self, now: u64) -> Vec<Address> {
         let doubts = self.doubts(now);
-        let known = self.lock();
+        let known = self.known.lock();
         let is_proven = |partner: &&Partner| {
             partner.role == Role::Provider
                 && partner.times(Outcome::Worked, now) > 0
@@ -149,7 +149,7 @@ impl Partners {
 
     /// Silent providers that an answer would clear, always in the same order.
     pub fn silent(&self, now: u64) -> Vec<(Address, B256)> {
-        let known = self.lock();
+        let known = self.known.lock();
         let is_silent = |partner: &&Partner| {
             doubt_about(partner, now) == Doubt::Silent && partner.times(Outcome::Unanswered, now) < STRIKES
         };
@@ -162,7 +162,7 @@ impl Partners {
     /// Until when a buyer gets no accept, for those that its account, or its node, did not settle: `first` seconds after
     /// the first, twice as long after each further one. 0 if there were none.
     pub fn backs_off_until(&self, account: &Address, node: &B256, first: u64, now: u64) -> u64 {
-        let known = self.lock();
+        let known = self.known.lock();
         let is_it = |partner: &&Partner| {
             partner.role == Role::Buyer && (partner.account == *account || partner.node == *node)
         };
@@ -176,7 +176,7 @@ impl Partners {
 
     /// Whether an account has paid for more leases of this node than it has let accepts lapse.
     pub fn has_paid(&self, account: &Address, now: u64) -> bool {
-        let known = self.lock();
+        let known = self.known.lock();
         known.values().any(|partner| {
             partner.role == Role::Buyer
                 && partner.account == *account
@@ -195,10 +195,6 @@ impl Partners {
         if let Err(error) = self.store.remove::<Partner>(&partner.key()) {
             tracing::debug!(account = %partner.account, %error, "cannot forget a partner");
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Partner>> {
-        self.known.lock()
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Book, LoggedEvent, MarketEvent, Resources, pricing::auto::Trade, text_number};
 use sublet_store::Store;
@@ -57,14 +57,10 @@ impl Prices {
         Self { store: store.clone(), known, is_written: AtomicBool::new(true) }
     }
 
-    fn known(&self) -> MutexGuard<'_, VecDeque<Price>> {
-        self.known.lock()
-    }
-
     /// All that are remembered, the oldest first.
     #[must_use]
     pub fn all(&self) -> Vec<Price> {
-        self.known().iter().cloned().collect()
+        self.known.lock().iter().cloned().collect()
     }
 
     /// Those whose provider is known.
@@ -72,7 +68,7 @@ impl Prices {
         let trade = |&Price { provider, at, unit, price_per_second, .. }: &Price| {
             Some(Trade { provider: provider?, at, unit, price_per_second })
         };
-        self.known().iter().filter_map(trade).collect()
+        self.known.lock().iter().filter_map(trade).collect()
     }
 
     /// Notes a lease that was opened, while `book` still has its bid. The same event may come again.
@@ -82,7 +78,7 @@ impl Prices {
         // A bid that its buyer never gossiped, or that has expired since. How many units it was for is not known then.
         let sold = || book.offer(offer).filter(|signed| signed.order.price_per_second == *rate);
         let Some((unit, units)) = asked.or_else(|| Some((sold()?.order.unit, 1))) else { return };
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if unit == sublet_market::storage::UNIT || known.iter().rev().any(|price| price.lease == *id) {
             return;
         }
@@ -107,7 +103,7 @@ impl Prices {
 
     /// Forgets what stands above a block: the chain has another past now.
     pub fn take_back(&self, to_block: u64) {
-        self.known().retain(|price| price.block <= to_block);
+        self.known.lock().retain(|price| price.block <= to_block);
         self.is_written.store(false, Ordering::Relaxed);
     }
 
@@ -116,7 +112,7 @@ impl Prices {
         if self.is_written.swap(true, Ordering::Relaxed) {
             return;
         }
-        if let Err(error) = self.store.put_meta(KEY, &*self.known()) {
+        if let Err(error) = self.store.put_meta(KEY, &*self.known.lock()) {
             self.is_written.store(false, Ordering::Relaxed);
             tracing::debug!(%error, "cannot write down the history of prices; trying again");
         }

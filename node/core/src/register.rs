@@ -20,33 +20,21 @@ impl Register<'_> {
     }
 
     /// A counter.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
     pub fn counter(&self, name: &str, help: &str) -> prometheus::Result<IntCounter> {
         self.register(IntCounter::new(name, help)?)
     }
 
     /// A family of counters.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
     pub fn counters(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntCounterVec> {
         self.register(IntCounterVec::new(Opts::new(name, help), labels)?)
     }
 
     /// A gauge of whole numbers.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
     pub fn gauge(&self, name: &str, help: &str) -> prometheus::Result<IntGauge> {
         self.register(IntGauge::new(name, help)?)
     }
 
     /// A family of gauges of whole numbers.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
     pub fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntGaugeVec> {
         self.register(IntGaugeVec::new(Opts::new(name, help), labels)?)
     }

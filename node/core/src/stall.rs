@@ -3,11 +3,11 @@
 //! Development chains often mine only when there is a transaction. Then a settlement never gets its confirmations, and
 //! a trade stands still although every part works.
 
-use std::{iter, sync::Arc, time::Duration};
+use std::{future::ready, iter, sync::Arc, time::Duration};
 
 use sublet_chain::Journal as _;
 use sublet_runtime::Runner;
-use sublet_store::{Promise, Purchase, StoreError};
+use sublet_store::{Promise, Purchase, Store, StoreError};
 use tokio_util::sync::CancellationToken;
 
 use crate::Core;
@@ -17,25 +17,17 @@ const LONGEST_PAUSE: u64 = 30;
 /// How often is looked.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-impl Core {
-    /// What to tell those who wait for the chain, if it has made no block for long.
-    #[must_use]
-    pub fn stall(&self) -> Option<String> {
-        stalled(self.chain.silence())
-    }
-
-    /// Whether a transaction, or a trade that is on chain or about to be, needs further blocks.
-    fn waits_for_blocks(&self) -> Result<bool, StoreError> {
-        use sublet_base::phase::BuyerPhase::Seeking;
-        let buys = |purchase: &Purchase| purchase.is_open() && purchase.phase != Seeking;
-        Ok(self.store.flights().is_ok_and(|flights| !flights.is_empty())
-            || self.store.all::<Purchase>()?.iter().any(buys)
-            || self.store.all::<Promise>()?.iter().any(Promise::holds_capacity))
-    }
+/// Whether a transaction, or a trade that is on chain or about to be, needs further blocks.
+fn waits_for_blocks(store: &Store) -> Result<bool, StoreError> {
+    use sublet_base::phase::BuyerPhase::Seeking;
+    let buys = |purchase: &Purchase| purchase.is_open() && purchase.phase != Seeking;
+    Ok(store.flights().is_ok_and(|flights| !flights.is_empty())
+        || store.all::<Purchase>()?.iter().any(buys)
+        || store.all::<Promise>()?.iter().any(Promise::holds_capacity))
 }
 
 /// The time that is named doubles: who shows each new text once shows few.
-fn stalled(age: Duration) -> Option<String> {
+pub(crate) fn stalled(age: Duration) -> Option<String> {
     let passed = |seconds: &u64| *seconds <= age.as_secs();
     let pause =
         iter::successors(Some(LONGEST_PAUSE), |pause| pause.checked_mul(2)).take_while(passed).last()?;
@@ -48,19 +40,17 @@ fn stalled(age: Duration) -> Option<String> {
 /// Warns once for each pause of the chain that something waits in, until `stop`.
 pub async fn watch(core: Arc<Core>, stop: CancellationToken) {
     let mut warned_at = None;
-    let mut runner = Runner::every(INTERVAL, &stop).delayed();
-    while runner.next().await {
+    let mut check = || {
         let newest = core.chain.newest().head.hash;
-        let Some(stall) = core.stall().filter(|_| warned_at != Some(newest)) else { continue };
-        match core.waits_for_blocks() {
-            Ok(true) => {
-                tracing::warn!("{stall}");
-                warned_at = Some(newest);
-            }
-            Ok(false) => {}
-            Err(error) => tracing::debug!(%error, "cannot read what waits for the chain"),
+        if let Some(stall) = core.stall().filter(|_| warned_at != Some(newest))
+            && waits_for_blocks(&core.store)?
+        {
+            tracing::warn!("{stall}");
+            warned_at = Some(newest);
         }
-    }
+        Ok::<_, StoreError>(())
+    };
+    Runner::every(INTERVAL, &stop).delayed().run("the chain's progress", || ready(check())).await;
 }
 
 #[cfg(test)]

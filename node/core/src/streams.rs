@@ -11,8 +11,8 @@ use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy_bidirectional_with_sizes},
     time::timeout,
 };
+use tokio_util::io::{InspectReader, InspectWriter};
 
-use super::counted::{Counted, Way};
 use crate::register::Register;
 
 /// What of a stream is in this node's own hands at a time, each way. Beside it there are the windows of the connection.
@@ -75,13 +75,12 @@ impl TunnelCounters {
     ) {
         let _open = Open::new(&self.open);
         let moved = AtomicU64::new(0);
-        let mut peer = Counted::new(peer, |way, bytes| {
-            moved.fetch_add(bytes, Ordering::Relaxed);
-            match way {
-                Way::Read => self.to_machines.inc_by(bytes),
-                Way::Written => self.from_machines.inc_by(bytes),
-            }
-        });
+        let count = |total: &IntCounter, bytes: &[u8]| {
+            moved.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            total.inc_by(bytes.len() as u64);
+        };
+        let peer = InspectReader::new(peer, |bytes: &[u8]| count(&self.to_machines, bytes));
+        let mut peer = InspectWriter::new(peer, |bytes: &[u8]| count(&self.from_machines, bytes));
         let silence = async {
             let mut before = moved.load(Ordering::Relaxed);
             loop {

@@ -1,13 +1,8 @@
 //! For whom a node speaks, and whether he has a role on a lease: what the nodes of buyers and of providers ask alike.
 
 use alloy_primitives::B256;
-use sublet_chain::ChainError;
+use sublet_chain::{Chain, ChainError};
 use sublet_market::{Roles, Voucher};
-
-use super::Core;
-
-/// How long a voucher of this node holds, seconds: it is worth nothing to others, and each costs a signature.
-const LIFE: u64 = 600;
 
 /// Why somebody is not let in.
 #[derive(Debug, thiserror::Error)]
@@ -20,43 +15,34 @@ pub enum NoRole {
     Unknown(#[from] ChainError),
 }
 
-impl Core {
-    /// Whether the account for which `node` speaks by this voucher has `role` on the lease now.
-    pub async fn check_role(
-        &self,
-        node: B256,
-        lease: B256,
-        voucher: &Voucher,
-        role: Roles,
-    ) -> Result<(), NoRole> {
-        self.check_voucher(node, voucher).await?;
-        let account = voucher.account;
-        if !self.chain.roles_of(lease, account).await?.has(role) {
-            return Err(NoRole::NotGranted(format!("{account} does not have the role {role} on this lease")));
-        }
-        Ok(())
+/// Whether the account for which `node` speaks by this voucher has `role` on the lease now.
+pub async fn check_role(
+    chain: &Chain,
+    node: B256,
+    lease: B256,
+    voucher: &Voucher,
+    role: Roles,
+) -> Result<(), NoRole> {
+    check_voucher(chain, node, voucher).await?;
+    let account = voucher.account;
+    if !chain.roles_of(lease, account).await?.has(role) {
+        return Err(NoRole::NotGranted(format!("{account} does not have the role {role} on this lease")));
     }
+    Ok(())
+}
 
-    /// Whether `node` speaks for the account that its voucher names.
-    pub async fn check_voucher(&self, node: B256, voucher: &Voucher) -> Result<(), NoRole> {
-        let no = |why: String| Err(NoRole::NotGranted(why));
-        let account = voucher.account;
-        if voucher.until < self.now() {
-            return no(format!("the voucher of {account} for the node is over"));
-        }
-        // What was signed for another node or market comes out as a stranger's.
-        let signer = voucher.signer(node, &self.chain.domain()).ok();
-        let is_signed = match signer {
-            Some(signer) => self.chain.signs_for(account, signer).await?,
-            None => false,
-        };
-        if is_signed { Ok(()) } else { no(format!("{account} has not signed that this node speaks for it")) }
+/// Whether `node` speaks for the account that its voucher names.
+pub async fn check_voucher(chain: &Chain, node: B256, voucher: &Voucher) -> Result<(), NoRole> {
+    let no = |why: String| Err(NoRole::NotGranted(why));
+    let account = voucher.account;
+    if voucher.until < chain.now() {
+        return no(format!("the voucher of {account} for the node is over"));
     }
-
-    /// This account's word that this node speaks for it.
-    pub async fn vouch(&self) -> Result<Voucher, ChainError> {
-        let (account, until) = (self.account.maker(), self.now().saturating_add(LIFE));
-        let digest = Voucher::digest(account, self.node, until, &self.chain.domain());
-        Ok(Voucher { account, until, signature: self.account.sign_digest(digest).await? })
-    }
+    // What was signed for another node or market comes out as a stranger's.
+    let signer = voucher.signer(node, &chain.domain()).ok();
+    let is_signed = match signer {
+        Some(signer) => chain.signs_for(account, signer).await?,
+        None => false,
+    };
+    if is_signed { Ok(()) } else { no(format!("{account} has not signed that this node speaks for it")) }
 }

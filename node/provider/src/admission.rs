@@ -29,7 +29,7 @@ use super::{
     ProviderSettings,
     capacity::Capacity,
     commitments::{Commitments, Want},
-    declined::Declined,
+    declined::{Declined, DeclinedAsks},
     declines::{adapter_decline, busy, decline},
     disks::Disks,
     hooks::ProviderHook,
@@ -48,10 +48,15 @@ const WORK_OF_A_LEASE: Work =
 
 /// A request that passed every check which needs no money and no capacity.
 pub struct Request {
+    /// The bid's digest, which will name its lease.
     pub id: B256,
+    /// The bid.
     pub bid: Signed<Bid>,
+    /// The size and traits that it asks for.
     pub spec: Spec,
+    /// What the machine is to run.
     pub manifest: Manifest,
+    /// The version of the offer that it asks for.
     pub offer: LiveOffer,
     offer_digest: B256,
     signer: Address,
@@ -114,16 +119,13 @@ impl Admission {
         }
     }
 
-    pub(super) fn declined(&self) -> &Declined {
-        &self.declined
-    }
-
     /// Keeps what the peer `node` sends before it asks.
     pub fn take_consent(&self, node: B256, signed: SignedConsent) {
         self.consents.insert(node, signed);
     }
 
-    pub(super) async fn ask(
+    /// Answers an ask of the peer whose key is `node`. With a `mandate` this node settles by itself.
+    pub async fn ask(
         &self,
         node: B256,
         bid: Signed<Bid>,
@@ -262,7 +264,7 @@ impl Admission {
         let core = &self.core;
         let bid = &request.bid.order;
         let needed = bid.budget().max(self.config.floor);
-        let known = core.market.book().maker(&bid.buyer).is_some_and(|maker| maker.free >= needed);
+        let known = core.book.lock().maker(&bid.buyer).is_some_and(|maker| maker.free >= needed);
         if !known && core.strangers.account(node, bid.buyer).await.map_err(|e| busy(&e))?.free < needed {
             let rule = Rule::BuyerFunded;
             return Err(decline(DeclineCode::Rule(rule), &format!("the offer does not fit the bid: {rule}")));
@@ -271,7 +273,7 @@ impl Admission {
         let signer = request.signer;
         let approved = if signer == buyer {
             true
-        } else if core.market.book().is_operator(buyer, signer) {
+        } else if core.book.lock().is_operator(buyer, signer) {
             // It may have been revoked in a block that is not confirmed yet.
             core.chain.is_operator(buyer, signer).await.map_err(|e| busy(&e))?
         } else {
@@ -289,7 +291,7 @@ impl Admission {
         let offer = &request.offer.signed.order;
         let now = self.core.now();
         let Some(voucher) =
-            self.core.voucher_behind(bid.buyer, request.signer).await.map_err(|e| busy(&e))?
+            self.core.account.voucher_behind(bid.buyer, request.signer).await.map_err(|e| busy(&e))?
         else {
             return Ok(false);
         };
@@ -424,6 +426,7 @@ impl Admission {
         })
     }
 
+    /// Signs the accept of a request. It holds and stores nothing.
     pub async fn accept_for(
         &self,
         request: &Request,
@@ -491,6 +494,11 @@ impl Admission {
         tracing::info!(lease = %promise.id, rate = accept.order.rate, "accepted a bid; the capacity is held");
         self.core.wake.provider.notify_one();
         Ok(accept)
+    }
+
+    /// The reasons for which buyers were declined again and again since the last accept.
+    pub fn declined_asks(&self) -> Vec<DeclinedAsks> {
+        self.declined.notable()
     }
 }
 

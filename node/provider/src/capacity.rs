@@ -16,7 +16,7 @@ use super::{
 };
 
 /// What the backend has, and what promises, trial boots and unexplained machines take of it.
-pub(super) struct Capacity {
+pub struct Capacity {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     trial_boots: Option<TrialBoots>,
@@ -70,7 +70,8 @@ impl Capacity {
         Ok(self.left(capacity, &Commitments::read(&self.core.store)?))
     }
 
-    pub(super) async fn total_and_held(&self) -> Result<(Resources, Resources), EngineError> {
+    /// What the adapter has in all, and what promises and machines that no promise explains hold of it.
+    pub async fn total_and_held(&self) -> Result<(Resources, Resources), EngineError> {
         let held = Commitments::read(&self.core.store)?.held().unwrap_or_default();
         let held = held.checked_add(&self.unexplained()).unwrap_or(held);
         Ok((self.adapter.capacity().await?, held))

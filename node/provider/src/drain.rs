@@ -40,19 +40,14 @@ pub struct Remaining {
 
 /// Whether a machine is expected to go, and how it stands.
 fn prospect(promise: &Promise, answer: Option<&MoveAnswer>) -> (bool, String) {
-    let (leaves, state) = match (promise.phase, answer) {
+    match (promise.phase, answer) {
         (ProviderPhase::Held, _) => (true, "its bid is accepted, and not settled yet".to_owned()),
         _ if promise.departure.is_some() => (true, "it is leaving".to_owned()),
         (_, None) => (true, "its buyer's node is being asked to migrate it".to_owned()),
         (_, Some(MoveAnswer::Noted)) => (true, "its buyer's node looks for another provider".to_owned()),
-        (_, Some(MoveAnswer::Refused(_))) => (false, format!("it stays: {}", answer_text(answer))),
-        (_, Some(_)) => (false, format!("it stays for now: {}", answer_text(answer))),
-    };
-    (leaves, state)
-}
-
-fn answer_text(answer: Option<&MoveAnswer>) -> String {
-    answer.map(ToString::to_string).unwrap_or_default()
+        (_, Some(answer @ MoveAnswer::Refused(_))) => (false, format!("it stays: {answer}")),
+        (_, Some(answer)) => (false, format!("it stays for now: {answer}")),
+    }
 }
 
 /// Whether this host is to be empty.
@@ -61,7 +56,7 @@ pub(super) fn is_draining(store: &Store) -> Result<bool, EngineError> {
 }
 
 /// Asks the buyers' nodes to leave, and keeps their answers.
-pub(super) struct Drain {
+pub struct Drain {
     core: Arc<Core>,
     home: Home,
     /// Apart: a node that does not answer holds up nothing else of its lease.
@@ -93,7 +88,11 @@ impl Drain {
         Ok(())
     }
 
-    pub(super) fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
+    /// The leases whose machines are here still.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
         let mut remaining = Vec::new();
         for promise in self.core.store.all::<Promise>()?.iter().filter(|promise| promise.holds_capacity()) {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;

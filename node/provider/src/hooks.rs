@@ -11,8 +11,11 @@ use sublet_p2p::TunnelStream;
 
 /// By what right somebody comes who does not say that the lease is his own node's.
 pub enum Shown {
+    /// It comes as the buyer's node.
     Nothing,
+    /// A guest's ticket.
     Pass(Pass),
+    /// Proof of the account that it speaks for.
     Voucher(Voucher),
 }
 

@@ -143,13 +143,9 @@ impl Ingress {
         if self.settings.is_none() {
             return;
         }
-        let mut open: HashMap<Key, DropGuard> = HashMap::new();
-        let mut runner = Runner::every(POLL_EVERY, stop).woken_by(&self.changed);
-        while runner.next().await {
-            if let Err(error) = self.match_listeners(&mut open).await {
-                tracing::warn!(%error, "cannot tell which ports are published; trying again");
-            }
-        }
+        let open = tokio::sync::Mutex::new(HashMap::new());
+        let pass = || async { self.match_listeners(&mut *open.lock().await).await };
+        Runner::every(POLL_EVERY, stop).woken_by(&self.changed).run("published ports", pass).await;
     }
 
     /// Opens and closes listeners so that they are those of the open promises.

@@ -19,7 +19,7 @@ use super::{disks, ingress::Ingress, promises};
 const NOTIFY_EVERY: Duration = Duration::from_secs(30);
 
 /// Isolates machines, and notifies their buyers.
-pub(super) struct Isolation {
+pub struct Isolation {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     ingress: Arc<Ingress>,
@@ -42,7 +42,12 @@ impl Isolation {
         })
     }
 
-    pub(super) async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), EngineError> {
+    /// Cuts the machine of a lease off from every network, and from clients of its public ports, or gives it back what it
+    /// had. Its buyer still reaches it. Of a lease that has ended, it bars the kept disk, or frees it.
+    ///
+    /// # Errors
+    /// The lease has no machine, or the backend cannot do it.
+    pub async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), EngineError> {
         let record = self.core.store.find::<ChainLease>(lease.as_slice())?;
         if record.is_some_and(|record| record.view.state == LeaseState::Ended) {
             return Ok(self.core.store.put_meta(&disks::key_after_end(lease), &isolated)?);

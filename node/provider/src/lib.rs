@@ -14,6 +14,7 @@ mod declined;
 pub mod declines;
 mod disks;
 mod drain;
+mod each_block;
 pub mod hooks;
 mod ingress;
 pub mod inquiries;
@@ -43,6 +44,7 @@ mod unconfirmed;
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
 use sublet_core::{Core, EngineError, PASS_INTERVAL, carried::Carried};
@@ -95,32 +97,46 @@ const BACKEND_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The provider engine. It owns its parts and runs their loops; no part refers back to it.
 pub struct Provider {
+    /// What is free and what is held.
+    pub capacity: Arc<Capacity>,
+    /// The capacity of reservations.
+    pub set_aside: Arc<SetAside>,
+    /// The templates and their signed offers.
+    pub offers: Arc<Offers>,
+    /// What keeps this node from selling.
+    pub obstacles: Obstacles,
+    /// Answers asks.
+    pub admission: Admission,
+    /// The machines of leases.
+    pub machines: Arc<Machines>,
+    /// Runs each lease's steps.
+    pub steps: Arc<Steps>,
+    /// Connects clients to machines.
+    pub tunnels: Arc<Tunnels>,
+    /// The ports of machines.
+    pub ingress: Arc<Ingress>,
+    /// Cuts machines off.
+    pub isolation: Arc<Isolation>,
+    /// Asks buyers to leave.
+    pub drain: Arc<Drain>,
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     config: Arc<ProviderSettings>,
     transfers: Arc<dyn Transfers>,
     reseller: Arc<dyn Reseller>,
-    capacity: Arc<Capacity>,
-    set_aside: Arc<SetAside>,
     disks: Arc<Disks>,
-    offers: Arc<Offers>,
-    obstacles: Obstacles,
     quotes: Arc<Quotes>,
-    admission: Admission,
-    machines: Arc<Machines>,
-    steps: Arc<Steps>,
     sweeper: Arc<Sweeper>,
     stop_times: Arc<StopTimes>,
-    tunnels: Arc<Tunnels>,
-    ingress: Arc<Ingress>,
-    isolation: Arc<Isolation>,
-    drain: Arc<Drain>,
 }
 
 /// All that services hook into a provider.
 pub struct Hooks {
+    /// They are asked in this order.
     pub hooks: Vec<Arc<dyn ProviderHook>>,
+    /// Migrates machines.
     pub transfers: Box<dyn Transfers>,
+    /// Resells other providers' machines.
     pub reseller: Arc<dyn Reseller>,
 }
 
@@ -218,35 +234,17 @@ impl Provider {
         })
     }
 
-    pub fn offers(&self) -> &Offers {
-        &self.offers
-    }
-
-    pub fn set_aside(&self) -> &SetAside {
-        &self.set_aside
-    }
-
-    pub fn admission(&self) -> &Admission {
-        &self.admission
-    }
-
-    pub fn machines(&self) -> &Machines {
-        &self.machines
-    }
-
-    pub fn ingress(&self) -> &Ingress {
-        &self.ingress
-    }
-
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         // Before anything is offered: what runs and nothing explains takes room too.
-        let first_sweep = self.pass_or_warn(true).await;
+        if let Err(error) = self.pass(true).await {
+            tracing::warn!(%error, "the first pass of the provider engine failed; the next one tries again");
+        }
         // Apart: an offer that waits for the chain must not hold up the end of a machine.
         tokio::join!(
-            self.keep_passing(first_sweep, &stop),
-            self.keep_announcing(&stop),
-            self.keep_polling_backend(&stop),
+            self.keep_passing(Instant::now(), &stop),
+            Runner::every(PASS_INTERVAL, &stop).run("offers", || self.announce()),
+            Runner::every(BACKEND_INTERVAL, &stop).run("the backend", || self.poll_backend()),
             Box::pin(self.offers.policies().run(&stop)),
             Box::pin(self.obstacles.run(&stop)),
             Box::pin(losses::watch_bonds(&self.core, &stop)),
@@ -259,53 +257,37 @@ impl Provider {
         );
     }
 
-    async fn keep_passing(&self, mut last_sweep: Instant, stop: &CancellationToken) {
-        let mut runner = Runner::every(PASS_INTERVAL, stop)
+    async fn keep_passing(&self, last_sweep: Instant, stop: &CancellationToken) {
+        let last_sweep = Mutex::new(last_sweep);
+        let pass = || async {
+            let sweep = last_sweep.lock().elapsed() >= ORPHAN_INTERVAL;
+            let passed = self.pass(sweep).await;
+            if sweep {
+                *last_sweep.lock() = Instant::now();
+            }
+            passed
+        };
+        Runner::every(PASS_INTERVAL, stop)
             .woken_by(&self.core.wake.provider)
             .woken_by(self.steps.jobs().finished())
             .woken_by(self.steps.machine_jobs().finished())
             .draining(self.steps.jobs())
             .draining(self.steps.machine_jobs())
             .draining(self.stop_times.jobs())
-            .delayed();
-        while runner.next().await {
-            let sweep = last_sweep.elapsed() >= ORPHAN_INTERVAL;
-            let passed = self.pass_or_warn(sweep).await;
-            if sweep {
-                last_sweep = passed;
-            }
-        }
+            .delayed()
+            .run("promises", pass)
+            .await;
     }
 
-    async fn keep_announcing(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(PASS_INTERVAL, stop);
-        while runner.next().await {
-            let announced = self.offers.announce().await;
-            self.obstacles.note_announced(announced.as_ref().err());
-            if let Err(error) = announced {
-                tracing::warn!(%error, "cannot maintain the offers; trying again");
-            }
-        }
+    async fn announce(&self) -> Result<(), EngineError> {
+        let announced = self.offers.announce().await;
+        self.obstacles.note_announced(announced.as_ref().err());
+        announced
     }
 
-    async fn keep_polling_backend(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(BACKEND_INTERVAL, stop);
-        while runner.next().await {
-            if let Err(error) = self.steps.give_up_leaving().await {
-                tracing::warn!(%error, "cannot tell which machines the backend takes away; trying again");
-            }
-            if let Err(error) = self.offers.update_generated().await {
-                tracing::warn!(%error, "the backend's own offers stay as they are; trying again");
-            }
-        }
-    }
-
-    /// Gives the time at which the pass was over.
-    async fn pass_or_warn(&self, sweep: bool) -> Instant {
-        if let Err(error) = self.pass(sweep).await {
-            tracing::warn!(%error, "a pass of the provider engine failed; the next one tries again");
-        }
-        Instant::now()
+    async fn poll_backend(&self) -> Result<(), EngineError> {
+        let given_up = self.steps.give_up_leaving().await;
+        given_up.and(self.offers.update_generated().await)
     }
 
     async fn pass(&self, sweep: bool) -> Result<(), EngineError> {

@@ -63,12 +63,7 @@ fn report_penalties(core: &Core, lease: &ChainLease, left: u32) -> Result<(), En
 }
 
 pub(super) async fn watch_bonds(core: &Core, stop: &CancellationToken) {
-    let mut runner = Runner::every(READ_EVERY, stop);
-    while runner.next().await {
-        if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(read_bonds(core))).await {
-            tracing::debug!(%error, "cannot read the bonds of leases with an arbiter; trying again");
-        }
-    }
+    Runner::every(READ_EVERY, stop).interruptible().run("bonds", || read_bonds(core)).await;
 }
 
 async fn read_bonds(core: &Core) -> Result<(), EngineError> {

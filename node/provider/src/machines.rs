@@ -68,10 +68,12 @@ impl Machines {
         })
     }
 
+    /// What the provider shares with the buyer and the services.
     pub fn core(&self) -> &Core {
         &self.core
     }
 
+    /// The backend, with time limits on its calls.
     pub fn backend(&self) -> &dyn Backend {
         &*self.adapter
     }

@@ -14,7 +14,7 @@ use sublet_market::{
     amount::{format_about, format_at_least},
     storage,
 };
-use sublet_runtime::Runner;
+use sublet_runtime::{Reconciler, Runner};
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -62,7 +62,7 @@ impl Obstacle {
 }
 
 /// Checks the offers, and keeps what the last check has found.
-pub(super) struct Obstacles {
+pub struct Obstacles {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     home: Home,
@@ -107,7 +107,8 @@ impl Obstacles {
         if is_urgent { RECHECK_EVERY } else { CHECK_EVERY }
     }
 
-    pub(super) fn current(&self) -> Vec<Obstacle> {
+    /// What keeps this node from selling now.
+    pub fn current(&self) -> Vec<Obstacle> {
         let mut all = self.found.lock().clone();
         let failing = self.failing.lock().clone();
         let failing = failing.filter(|(since, _)| since.elapsed() >= FAILING_FOR);
@@ -118,15 +119,11 @@ impl Obstacles {
     }
 
     pub(super) async fn run(&self, stop: &CancellationToken) {
-        let mut runner = Runner::on_demand(stop).woken_by(self.offers.recheck().wake());
-        while runner.next_or(sleep(self.pause())).await {
-            match stop.run_until_cancelled(Box::pin(self.find_obstacles())).await {
-                Some(Ok(found)) => *self.found.lock() = found,
-                Some(Err(error)) => tracing::debug!(%error, "cannot check the offers; trying again"),
-                None => {}
-            }
-            stop.run_until_cancelled(sleep(MIN_PAUSE)).await;
-        }
+        Runner::on_demand(stop)
+            .woken_by(self.offers.recheck().wake())
+            .interruptible()
+            .run("obstacles", self)
+            .await;
     }
 
     async fn find_obstacles(&self) -> Result<Vec<Obstacle>, EngineError> {
@@ -257,6 +254,20 @@ fn lack_of_room(
         let remedy = "post it with a --max-duration that ends before them, or sublet reserve retire NUMBER";
         Obstacle::new(Extent::Units(series), "its room is set aside for reservations", remedy)
     })
+}
+
+impl Reconciler for &Obstacles {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        let found = self.find_obstacles().await.map(|found| *self.found.lock() = found);
+        sleep(MIN_PAUSE).await;
+        found
+    }
+
+    async fn trigger(&mut self) {
+        sleep(self.pause()).await;
+    }
 }
 
 #[cfg(test)]

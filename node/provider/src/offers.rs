@@ -266,7 +266,8 @@ impl Offers {
         })
     }
 
-    pub(super) fn refusals(&self) -> HashMap<u64, &'static str> {
+    /// Why buyers do not see our offers, by series: the stable names of [`sublet_market::Ignored`], or this crate's reasons.
+    pub fn refusals(&self) -> HashMap<u64, &'static str> {
         let mut refusals = self.refused.lock().clone();
         let newest = self.all_newest().into_iter();
         // A balance that has just fallen is known before the next pass.
@@ -280,7 +281,7 @@ impl Offers {
     fn is_unfunded(&self, live: &LiveOffer) -> bool {
         let offer = &live.signed.order;
         let needed = offer.bond(1).max(self.config.floor);
-        let book = self.core.market.book();
+        let book = self.core.book.lock();
         offer.units > 0 && book.maker(&offer.provider).is_some_and(|maker| maker.free < needed)
     }
 

@@ -42,13 +42,9 @@ impl OfflineGuard {
 
     /// Watches for ever. A check that fails is tried again.
     pub async fn keep(&self) {
-        let never = CancellationToken::new();
-        let mut runner = Runner::every(POLL_EVERY, &never);
-        while runner.next().await {
-            if let Err(error) = self.check().await {
-                tracing::warn!(%error, "cannot check the machines; trying again");
-            }
-        }
+        Runner::every(POLL_EVERY, &CancellationToken::new())
+            .run("unattended machines", || self.check())
+            .await;
     }
 
     async fn check(&self) -> Result<(), EngineError> {

@@ -10,6 +10,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    convert::Infallible,
     hash::Hash,
     sync::Arc,
     time::Duration,
@@ -194,8 +195,7 @@ impl Quotes {
 
     pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let sending = Arc::new(Semaphore::new(MAX_SENDING));
-        let mut runner = Runner::every(POLL_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed();
-        while runner.next().await {
+        let pass = || async {
             for due in self.due_quotes(sending.available_permits().min(MAX_PER_PASS)) {
                 // Only this loop takes permits, and it counted them.
                 let Ok(permit) = Arc::clone(&sending).try_acquire_owned() else { break };
@@ -206,7 +206,9 @@ impl Quotes {
                 });
             }
             tokio::time::sleep(PASS_PAUSE).await;
-        }
+            Ok::<_, Infallible>(())
+        };
+        Runner::every(POLL_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed().run("bids", pass).await;
     }
 
     /// The bids that are to be answered now, at most `room`.
@@ -251,7 +253,7 @@ impl Quotes {
 
     /// The bids that an offer fits and that are to be answered now, the best paying first.
     fn open_bids(&self, offer: &Offer, now: u64, clock: Instant) -> Vec<(B256, Bid, Spec)> {
-        let book = self.core.market.book();
+        let book = self.core.book.lock();
         let quoted = self.quoted.lock();
         let served = quoted.served(clock);
         let is_open = |entry: &BidEntry| {
@@ -269,7 +271,7 @@ impl Quotes {
     fn quote_for(&self, live: &LiveOffer, id: B256, bid: &Bid, spec: &Spec, now: u64) -> Option<Quote> {
         let own = self.core.account.maker();
         let (rivals, points) = {
-            let book = self.core.market.book();
+            let book = self.core.book.lock();
             (book.best(bid, spec, now, MAX_BETTER + 1), book.maker(&own)?.points)
         };
         let rivals: Vec<Quote> = rivals.into_iter().filter(|r| r.offer.order.provider != own).collect();

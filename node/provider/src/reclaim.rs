@@ -84,13 +84,14 @@ async fn staged(
 }
 
 pub(super) async fn run(core: &Core, stop: &CancellationToken) {
-    let mut runner = Runner::every(PASS_EVERY, stop);
-    while runner.next().await {
-        if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(reclaim_pass(core))).await {
-            tracing::warn!(%error, "cannot take an interruptible machine back; trying again");
-            stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
+    let pass = || async {
+        let passed = reclaim_pass(core).await;
+        if passed.is_err() {
+            tokio::time::sleep(RETRY_AFTER).await;
         }
-    }
+        passed
+    };
+    Runner::every(PASS_EVERY, stop).interruptible().run("interruptible machines", pass).await;
 }
 
 async fn reclaim_pass(core: &Core) -> Result<(), EngineError> {

@@ -3,9 +3,8 @@
 use alloy_primitives::B256;
 use sublet_chain::{Call, Requester, read_errand};
 use sublet_core::{
-    Core,
-    errands::{BLOCK_LIMIT, is_worth_sending, top_ups_sent},
-    follower,
+    Core, follower,
+    relay::{BLOCK_LIMIT, is_worth_sending, top_up_rule},
 };
 use sublet_market::{Decline, DeclineCode, LeaseState, SignedCall};
 use sublet_store::Promise;
@@ -30,10 +29,13 @@ pub(super) async fn send_for(
         _ => false,
     });
     let Some(relayed) = relayed.filter(|_| view.state == LeaseState::Active) else {
-        let text = format!("this node sends only the close of an active lease, and {}", top_ups_sent());
+        let text = format!("this node sends only the close of an active lease, and {}", top_up_rule());
         return Err(decline(DeclineCode::Unable, &text));
     };
-    let call = core.for_buyer(view.buyer, signed, relayed).await.map_err(|e| busy(&e))?;
+    let call = match core.account.voucher_behind(view.buyer, signed.call.from).await.map_err(|e| busy(&e))? {
+        Some(_) => Call::Sponsored { account: view.buyer, call: signed, inner: Box::new(relayed) },
+        None => Call::For { call: signed },
+    };
     let sending = core.send_for(call, Requester { account: view.buyer, node, is_known: true });
     let report = match tokio::time::timeout(BLOCK_LIMIT, sending).await {
         Ok(sent) => sent.map_err(|error| decline(DeclineCode::Unable, &error.to_string()))?,

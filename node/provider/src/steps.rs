@@ -32,7 +32,7 @@ use super::{
 const MAX_CLAIMED: usize = 100;
 
 /// Decides the next step of each lease, and runs it in the background.
-pub(super) struct Steps {
+pub struct Steps {
     core: Arc<Core>,
     config: Arc<ProviderSettings>,
     machines: Arc<Machines>,

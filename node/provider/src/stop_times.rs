@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_adapter::{Instance, backend::Backend};
 use sublet_chain::LeaseView;
 use sublet_core::{Core, EngineError};
@@ -43,7 +43,7 @@ impl StopTimes {
             let promise = core.store.get::<Promise>(id.as_slice())?;
             let has_come = promise.is_some_and(|promise| promise.arrival.is_some());
             let Some(until) = lease.and_then(|lease| stops_at(&lease.view, has_come)) else { continue };
-            if until <= core.now() || self.told().get(&id) == Some(&until) {
+            if until <= core.now() || self.told.lock().get(&id) == Some(&until) {
                 continue;
             }
             let times = Arc::clone(self);
@@ -59,7 +59,7 @@ impl StopTimes {
         let set = async { adapter.capabilities().watchdog()?.stop_after(id, left).await };
         match set.await {
             Ok(()) => {
-                self.told().insert(id, until);
+                self.told.lock().insert(id, until);
                 JobEnd::Done
             }
             Err(error) => {
@@ -71,11 +71,7 @@ impl StopTimes {
 
     /// Which machines run now: one that is started again is told again.
     fn retain_running(&self, machines: &HashMap<B256, Instance>) {
-        self.told().retain(|id, _| machines.get(id).is_some_and(Instance::is_running));
-    }
-
-    fn told(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.told.lock()
+        self.told.lock().retain(|id, _| machines.get(id).is_some_and(Instance::is_running));
     }
 }
 
@@ -123,10 +119,10 @@ mod tests {
             access: None,
             total: sublet_market::Resources::default(),
         };
-        times.told().insert(id, 7);
+        times.told.lock().insert(id, 7);
         times.retain_running(&HashMap::from([(id, machine(InstanceState::Running))]));
-        assert_eq!(times.told().get(&id), Some(&7));
+        assert_eq!(times.told.lock().get(&id), Some(&7));
         times.retain_running(&HashMap::from([(id, machine(InstanceState::Starting))]));
-        assert!(times.told().is_empty());
+        assert!(times.told.lock().is_empty());
     }
 }

@@ -311,16 +311,12 @@ impl TrialBoots {
     }
 
     /// Runs the trials that are due until `stop`. `room` reads the capacity that they may take.
-    pub(super) async fn run<F>(&self, room: impl Fn() -> F, stop: &CancellationToken)
+    pub(super) async fn run<F>(&self, room: impl Fn() -> F + Sync, stop: &CancellationToken)
     where
-        F: Future<Output = Result<Resources, EngineError>>,
+        F: Future<Output = Result<Resources, EngineError>> + Send,
     {
-        let mut runner = Runner::every(INTERVAL, stop).woken_by(&self.wake);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.run_due_trials(&room))).await {
-                tracing::warn!(%error, "cannot tend the trial boots; trying again");
-            }
-        }
+        let runner = Runner::every(INTERVAL, stop).woken_by(&self.wake).interruptible();
+        runner.run("trial boots", || self.run_due_trials(&room)).await;
         if !matches!(tokio::time::timeout(DRAIN_LIMIT, self.remove_machines()).await, Ok(Ok(()))) {
             tracing::warn!("a trial machine may be left: the node removes it at its next start");
         }

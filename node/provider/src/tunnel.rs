@@ -14,6 +14,8 @@ pub(super) mod trial;
 
 use std::{
     collections::{HashMap, HashSet},
+    convert::Infallible,
+    future::ready,
     io,
     sync::Arc,
     time::Duration,
@@ -251,7 +253,7 @@ impl<'a> Gate<'a> {
 }
 
 /// Connects clients to machines, and ends their streams with their rights.
-pub(super) struct Tunnels {
+pub struct Tunnels {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     hooks: Vec<Arc<dyn ProviderHook>>,
@@ -283,7 +285,9 @@ impl Tunnels {
         })
     }
 
-    pub(super) async fn take_stream(self: &Arc<Self>, node: B256, mut stream: TunnelStream) {
+    /// Takes in a stream that the peer `node` has opened: hears what it wants, and connects it or says why not. What
+    /// follows goes on by itself.
+    pub async fn take_stream(self: &Arc<Self>, node: B256, mut stream: TunnelStream) {
         let Ok(Ok((request, shown))) = timeout(REQUEST_LIMIT, read_request(&mut stream)).await else {
             self.core.counters.tunnels.began::<()>(&Err(TunnelRefusal::Malformed));
             return;
@@ -370,15 +374,16 @@ impl Tunnels {
 
     /// Closes the streams of ended leases and to closed ports until `stop`, and then all.
     pub(super) async fn run(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(RECHECK_EVERY, stop);
-        while runner.next().await {
+        let pass = || {
             let gate = Gate::of(&self.core);
             self.places.retain(|lease, client, target| {
                 let request = TunnelRequest { lease, target };
                 // A disk that does not answer ends nothing.
                 matches!(gate.judge(client, &request), Ok(()) | Err(TunnelRefusal::Busy))
             });
-        }
+            ready(Ok::<_, Infallible>(()))
+        };
+        Runner::every(RECHECK_EVERY, stop).run("tunnels", pass).await;
         self.places.retain(|_, _, _| false);
     }
 }

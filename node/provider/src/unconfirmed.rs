@@ -13,11 +13,12 @@ use parking_lot::Mutex;
 use sublet_base::phase::ProviderPhase;
 use sublet_core::{Core, EngineError};
 use sublet_market::LeaseState;
-use sublet_runtime::{Runner, changed};
+use sublet_runtime::Runner;
 use sublet_store::Promise;
 use tokio_util::sync::CancellationToken;
 
 use super::promises;
+use crate::each_block::EachBlock;
 
 /// The settlements that the newest block shows, of promises that are held.
 #[derive(Default)]
@@ -57,13 +58,8 @@ impl Unconfirmed {
 
     /// Reads the settlements of each new block, until `stop`.
     pub(super) async fn watch(&self, core: &Core, stop: &CancellationToken) {
-        let mut heads = core.chain.heads();
-        let mut runner = Runner::on_demand(stop).delayed();
-        while runner.next_or(changed(&mut heads)).await {
-            if let Err(error) = self.read_settlements(core).await {
-                tracing::debug!(%error, "cannot look for young settlements; the next block is asked again");
-            }
-        }
+        let reader = EachBlock { heads: core.chain.heads(), pass: || self.read_settlements(core) };
+        Runner::on_demand(stop).delayed().run("unconfirmed settlements", reader).await;
     }
 
     async fn read_settlements(&self, core: &Core) -> Result<(), EngineError> {

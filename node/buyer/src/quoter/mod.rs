@@ -97,7 +97,7 @@ impl<'a> Quoter<'a> {
     fn listings(self, request: &QuoteRequest) -> Result<Vec<Listing>, EngineError> {
         let uptimes = self.core.store.uptimes(self.core.now())?;
         let voucher = self.core.account.known_voucher();
-        let book = self.core.market.book();
+        let book = self.core.book.lock();
         let mut offers: Vec<_> =
             book.offers().filter(|(_, it)| it.order.units > 0).chain(book.taken()).collect();
         offers.retain(|(_, it)| {
@@ -122,11 +122,13 @@ impl<'a> Quoter<'a> {
     /// The bond to require when `max_rate` is so generous that no offer can lock the default one: the default bond at the
     /// rate of the dearest offer that fits otherwise. While any offer can lock the default, cheap offers cannot lower it.
     pub fn bond_on_offer(self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Option<u128>, EngineError> {
-        if !self.buyer.quotes_once_funded(terms, policy)?.is_empty() {
+        if !self.buyer.candidates.quotes_once_funded(terms, policy)?.is_empty() {
             return Ok(None);
         }
-        let unbonded =
-            self.buyer.quotes_once_funded(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
+        let unbonded = self
+            .buyer
+            .candidates
+            .quotes_once_funded(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
         Ok(unbonded.iter().map(|quote| quote.rate).max().map(price::bond_at))
     }
 
@@ -138,7 +140,7 @@ impl<'a> Quoter<'a> {
         avoid: &[Address],
     ) -> Result<TradeTerms, EngineError> {
         let unbonded = TradeTerms { min_bond: Some(0), ..terms.clone() };
-        let single = self.buyer.quotes_once_funded(&unbonded, policy)?;
+        let single = self.buyer.candidates.quotes_once_funded(&unbonded, policy)?;
         if single.iter().any(|quote| !avoid.contains(&quote.offer.order.provider)) {
             return Ok(terms);
         }
@@ -153,7 +155,8 @@ impl<'a> Quoter<'a> {
     /// The machines that are as large as one unit of these terms. Only the price of each unit is within their limit.
     pub fn joined(self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Vec<QuotedMachine>, EngineError> {
         let any_size = TradeTerms { unit: Resources::default(), min_bond: Some(0), ..terms.clone() };
-        let offers = self.buyer.quotes_once_funded(&any_size, policy)?.into_iter().map(|it| it.offer.order);
+        let offers =
+            self.buyer.candidates.quotes_once_funded(&any_size, policy)?.into_iter().map(|it| it.offer.order);
         Ok(offers
             .filter_map(|offer| fit::machine(offer.provider, &offer.terms(), &terms.unit, None))
             .collect())

@@ -55,12 +55,17 @@ impl BidError {
 /// What a bid needs, and what its maker has.
 #[derive(Debug)]
 pub struct Unfunded {
+    /// The bid's budget, or the market's minimum balance.
     pub needed: u128,
+    /// What has to be deposited.
     pub missing: u128,
+    /// The free balance in the Market.
     pub free: u128,
     /// Kept for the renewals of running machines.
     pub renewals: u128,
+    /// The wallet's balance.
     pub wallet: u128,
+    /// The account.
     pub maker: Address,
     /// Describes what else is reserved.
     pub beside: String,

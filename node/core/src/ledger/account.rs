@@ -11,8 +11,6 @@ use sublet_chain::{Chain, ChainError};
 use sublet_market::{LeaseState, Maker, amount::format_about};
 use sublet_store::{ChainLease, Promise, Store, StoreError};
 
-use crate::{Core, EngineError, error::WalletError};
-
 /// Trades that were settled, and what the chain says of them.
 #[derive(Debug, Clone)]
 pub struct LockedTrades {
@@ -23,6 +21,7 @@ pub struct LockedTrades {
 }
 
 impl LockedTrades {
+    /// Their leases.
     pub fn ids(&self) -> Vec<B256> {
         self.before.iter().copied().collect()
     }
@@ -115,7 +114,7 @@ impl Reservations {
     }
 
     /// The same of a balance that was read just now, if the store knows all that the chain does.
-    fn total_as_shown(&self) -> u128 {
+    pub(crate) fn total_as_shown(&self) -> u128 {
         let mut locked = self.locked();
         for trade in self.0.iter().filter(|trade| locked.before.contains(&trade.id)) {
             let state = if trade.shown == LeaseState::None { LeaseState::Opened } else { trade.shown };
@@ -127,7 +126,9 @@ impl Reservations {
 
 /// Our account, and what of its free balance is promised.
 pub struct Means {
+    /// As the chain has it.
     pub account: Maker,
+    /// Base units.
     pub reserved: u128,
 }
 
@@ -143,33 +144,6 @@ impl Means {
             0 => String::new(),
             promised => format!(" beside {} for other bids and bonds of yours", format_about(promised)),
         }
-    }
-}
-
-impl Core {
-    /// Our account as the chain has it now, and what of it is promised. Who then promises more holds
-    /// the ledger's lock.
-    pub async fn means(&self) -> Result<Means, EngineError> {
-        let mut locked = Reservations::read(&self.store)?.locked();
-        let account = self.refresh_maker(self.account.maker()).await?;
-        locked.see_all(&self.chain).await?;
-        let promised = Reservations::read(&self.store)?.total(&locked);
-        Ok(Means { account, reserved: promised })
-    }
-
-    /// Refuses to take out of the Market what is promised.
-    pub async fn check_withdrawal(&self, amount: u128) -> Result<(), EngineError> {
-        let means = self.means().await?;
-        if amount <= means.left() || amount > means.account.free {
-            return Ok(());
-        }
-        Err(WalletError::Reserved { reserved: means.reserved, free: means.account.free, left: means.left() }
-            .into())
-    }
-
-    /// What is promised of our free balance, as far as the store knows: nobody is asked.
-    pub fn reserved(&self) -> Result<u128, EngineError> {
-        Ok(Reservations::read(&self.store)?.total_as_shown())
     }
 }
 

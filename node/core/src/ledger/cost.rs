@@ -3,6 +3,7 @@
 use sublet_infra::budget::Promised;
 use sublet_market::{
     LeaseState, MarketEvent, TradeTerms, Traits,
+    budget::Spending,
     lease::Params,
     limits::MAX_SETTLE_AHEAD_SECONDS,
     sla::{EPOCH, SlaTerms},
@@ -92,15 +93,9 @@ impl Cost {
 
     /// The cost of a lease that has ended, or would end `now`. Validators can claim their pay for days afterwards.
     pub fn so_far(purchase: Option<&Purchase>, lease: &ChainLease, now: u64) -> Self {
-        let rate = lease.view.rate;
-        let (start, until) = billing(lease).unwrap_or_default();
-        let seconds = lease.end.as_ref().map_or(now, |end| end.at).min(until).saturating_sub(start);
+        let Spending { rate, from: start, seconds, .. } = billed_time(lease, now);
         let promise = purchase.and_then(paid_promise).filter(|promise| seconds >= shortest_checked(promise));
-        let penalty = lease.events.iter().find_map(|logged| match logged.event {
-            MarketEvent::LeaseEnded { penalty, .. } => Some(penalty),
-            _ => None,
-        });
-        let penalty = penalty.unwrap_or_default();
+        let penalty = penalties(lease).next().map_or(0, |(penalty, _)| penalty);
         Self {
             rate,
             rent: price(rate, seconds),
@@ -150,7 +145,8 @@ impl Cost {
     }
 }
 
-fn price(rate: u64, seconds: u64) -> u128 {
+/// The rent of so many seconds.
+pub fn price(rate: u64, seconds: u64) -> u128 {
     u128::from(rate).saturating_mul(seconds.into())
 }
 
@@ -164,6 +160,20 @@ fn latest_start(valid_until: u64, activate_within: u32) -> u64 {
     valid_until.saturating_add(MAX_SETTLE_AHEAD_SECONDS).saturating_add(activate_within.into())
 }
 
+/// The time that a lease is billed for: up to its end or else `now`, and within its funds.
+pub(super) fn billed_time(lease: &ChainLease, now: u64) -> Spending {
+    let (start, funded_until) = billing(lease).unwrap_or_default();
+    Spending::between(lease.view.rate, start, lease.end.as_ref().map_or(now, |end| end.at).min(funded_until))
+}
+
+/// What the end of a lease has cost beside its rent, and when.
+pub(super) fn penalties(lease: &ChainLease) -> impl Iterator<Item = (u128, u64)> {
+    lease.events.iter().filter_map(|logged| match logged.event {
+        MarketEvent::LeaseEnded { penalty, .. } => Some((penalty, logged.timestamp)),
+        _ => None,
+    })
+}
+
 /// When billing began, and until when it is funded.
 fn billing(lease: &ChainLease) -> Option<(u64, u64)> {
     // Until its first claim, a lease is paid up to its start.
@@ -171,6 +181,7 @@ fn billing(lease: &ChainLease) -> Option<(u64, u64)> {
     (lease.view.funded_until > 0).then_some((start, lease.view.funded_until.into()))
 }
 
+/// The uptime promise in these traits, if there is a valid one.
 pub fn promise_of(traits: &Traits) -> Option<SlaTerms> {
     SlaTerms::of(traits).ok().flatten()
 }

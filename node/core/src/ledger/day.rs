@@ -3,12 +3,15 @@
 use sublet_base::phase::BuyerPhase;
 use sublet_infra::budget::DAY;
 use sublet_market::{
-    Bid, LeaseState, MarketEvent,
+    Bid, LeaseState,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
 
-use super::Ledger;
+use super::{
+    Ledger,
+    cost::{billed_time, penalties},
+};
 use crate::{
     EngineError,
     error::{BidError, WalletError},
@@ -80,12 +83,7 @@ impl Ledger {
         for lease in self.store.leases_since(self.chain.now().saturating_sub(2 * DAY))? {
             if lease.view.buyer == self.account {
                 all.extend(of_lease(&lease, self.chain.now()));
-                all.extend(lease.events.iter().filter_map(|logged| match logged.event {
-                    MarketEvent::LeaseEnded { penalty, .. } if penalty > 0 => {
-                        Some(today(penalty, logged.timestamp))
-                    }
-                    _ => None,
-                }));
+                all.extend(penalties(&lease).map(|(penalty, at)| today(penalty, at)));
             }
         }
         for purchase in self.store.all::<Purchase>()?.iter().filter(|purchase| purchase.is_open()) {
@@ -120,21 +118,14 @@ fn today(amount: u128, now: u64) -> Spending {
 
 fn of_lease(lease: &ChainLease, now: u64) -> Option<Spending> {
     let view = &lease.view;
-    let funded_until = u64::from(view.funded_until);
-    // The event may be unconfirmed, or in pruned blocks.
-    let running_since = (view.state == LeaseState::Active).then_some(view.paid_until.into());
-    match (view.state, lease.started_at().or(running_since)) {
-        (LeaseState::Opened, _) => {
-            let seconds = u64::from(view.duration);
-            let until = u64::from(view.activate_by).saturating_add(seconds);
-            Some(Spending { rate: view.rate, from: now, until, seconds })
-        }
-        (_, Some(started)) => {
-            let until = lease.end.as_ref().map_or(funded_until, |end| end.at.min(funded_until));
-            Some(Spending::between(view.rate, started, until))
-        }
-        _ => None,
+    if view.state == LeaseState::Opened {
+        let seconds = u64::from(view.duration);
+        let until = u64::from(view.activate_by).saturating_add(seconds);
+        return Some(Spending { rate: view.rate, from: now, until, seconds });
     }
+    // The event may be unconfirmed, or in pruned blocks.
+    let has_started = view.state == LeaseState::Active || lease.started_at().is_some();
+    has_started.then(|| billed_time(lease, u64::MAX))
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ fn what_is_remembered_is_bounded_and_good_partners_are_forgotten_last() {
     partners.sold(1, Outcome::Worked, NOW - 1);
     {
         // As many as fit, without a write for each.
-        let mut known = partners.lock();
+        let mut known = partners.known.lock();
         for n in 2..=MOST as u64 {
             let mut partner = Partner::new(Role::Provider, address(n), node(n));
             partner.note(Outcome::Unanswered, NOW + n);

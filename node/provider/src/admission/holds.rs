@@ -107,7 +107,8 @@ impl Admission {
         }
     }
 
-    pub(crate) fn declined_until(&self, account: &Address, node: &B256) -> u64 {
+    /// Until when a buyer gets no accept, chain time; 0 if nothing keeps it waiting.
+    pub fn declined_until(&self, account: &Address, node: &B256) -> u64 {
         let now = self.core.now();
         let backoff = self.config.backoff.as_secs();
         let until = self.core.partners.backs_off_until(account, node, backoff, now);

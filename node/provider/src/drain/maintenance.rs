@@ -14,7 +14,11 @@ use super::Drain;
 const ANNOUNCED: &str = "maintenance_announced";
 
 impl Drain {
-    pub(crate) fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
+    /// Whether buyers get notices while this host is drained. A host that will not come back sends none.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
         Ok(self.core.store.put_meta(ANNOUNCED, &announced)?)
     }
 

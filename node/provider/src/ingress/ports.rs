@@ -24,7 +24,11 @@ fn unable(why: &str) -> Decline {
 }
 
 impl Ingress {
-    pub(crate) async fn set_ports(
+    /// Does what the peer that the bid names wants with its machine's ports, and gives those that are published then.
+    ///
+    /// # Errors
+    /// Whose machine it is not, or why that cannot be had here.
+    pub async fn set_ports(
         &self,
         node: B256,
         lease: B256,

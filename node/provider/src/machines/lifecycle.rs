@@ -150,7 +150,7 @@ impl Machines {
         })
     }
 
-    pub async fn reboot(&self, id: B256) -> Result<(), EngineError> {
+    pub(crate) async fn reboot(&self, id: B256) -> Result<(), EngineError> {
         // A pass reads its promises before it looks at the machines, so the reboot that it saw wanted may be done by now.
         let promise = self.core.store.get::<Promise>(id.as_slice())?;
         if promise.is_none_or(|promise| promise.power != Power::Reboot) {
@@ -167,7 +167,7 @@ impl Machines {
         })
     }
 
-    pub async fn remove(&self, id: B256) -> Result<(), EngineError> {
+    pub(crate) async fn remove(&self, id: B256) -> Result<(), EngineError> {
         // What cannot be undone is done on the newest state: a top-up may be in a block not yet confirmed. But what
         // is known to be unpaid stops now, whether the chain answers or not; its disk waits.
         let read = tokio::time::timeout(LAST_READ_LIMIT, follower::refresh_lease(&self.core, id)).await;

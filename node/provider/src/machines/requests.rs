@@ -118,6 +118,7 @@ impl Machines {
         })
     }
 
+    /// Takes in what the peer that the bid names, and nobody else, wants of its machine's power.
     pub fn set_power(&self, node: B256, lease: B256, power: Power) -> Result<(), Decline> {
         promises::running(&self.core.store, node, lease)?;
         promises::update(&self.core.store, lease, |promise| promise.power = power).map_err(|e| busy(&e))?;
@@ -127,6 +128,7 @@ impl Machines {
         Ok(())
     }
 
+    /// The last console lines of a lease, for the peer that the bid names and nobody else.
     pub async fn console_for(&self, node: B256, lease: B256) -> Result<Vec<String>, Decline> {
         // A buyer of 0.2.0 sends no other message after it has ended a lease.
         sublet_core::hints::take(&self.core, node, lease);
@@ -137,7 +139,8 @@ impl Machines {
         }
     }
 
-    pub(crate) async fn console_of(&self, promise: &Promise) -> Vec<String> {
+    /// What the machine has printed, or what was kept of it.
+    pub async fn console_of(&self, promise: &Promise) -> Vec<String> {
         if promise.phase != ProviderPhase::Leased {
             return promise.console.clone();
         }
@@ -146,6 +149,8 @@ impl Machines {
         if now.is_empty() { promise.console.clone() } else { now }
     }
 
+    /// Does what the peer that the bid names wants with its machine's snapshots, and gives those that there are then. A
+    /// machine that is set back starts again by itself, unless its buyer has stopped it.
     pub async fn snapshots(
         &self,
         node: B256,

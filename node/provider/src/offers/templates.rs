@@ -18,11 +18,11 @@ use sublet_store::{OfferTemplate, is_sublet};
 use super::Offers;
 
 impl Offers {
-    pub(crate) async fn post(
-        &self,
-        terms: OfferTerms,
-        policy: OfferPolicy,
-    ) -> Result<OfferTemplate, EngineError> {
+    /// Takes a new template in, with the adapter's traits beside its own; it is announced after its trial boots.
+    ///
+    /// # Errors
+    /// Terms that make no sense, or that this node cannot keep.
+    pub async fn post(&self, terms: OfferTerms, policy: OfferPolicy) -> Result<OfferTemplate, EngineError> {
         self.core.chain.deployment().require_current()?;
         let mut template = OfferTemplate::new(u64::from_be_bytes(random()?), terms, policy);
         self.policies.adopt(&mut template, None).await?;
@@ -40,6 +40,11 @@ impl Offers {
         Ok(template)
     }
 
+    /// Changes the price of an offer, how many units there are, or its policy. A price in tokens ends a rule for the price.
+    /// Without such a rule, who has been quoted the old price can have it until that version of the offer expires.
+    ///
+    /// # Errors
+    /// There is no such offer, or this node cannot keep the new terms.
     pub async fn change(
         &self,
         series: u64,
@@ -69,6 +74,10 @@ impl Offers {
         changed.ok_or_else(|| no_such_offer(series))
     }
 
+    /// Withdraws an offer. Leases that came of it go on.
+    ///
+    /// # Errors
+    /// There is no such offer.
     pub fn cancel(&self, series: u64) -> Result<(), EngineError> {
         let key = series.to_be_bytes();
         let cancelled =

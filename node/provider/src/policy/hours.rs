@@ -76,12 +76,7 @@ impl Policies {
     }
 
     pub(super) async fn keep_hours(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(INTERVAL, stop);
-        while runner.next().await {
-            if let Err(error) = self.reclaim_due() {
-                tracing::warn!(%error, "cannot reclaim interruptible machines; trying again");
-            }
-        }
+        Runner::every(INTERVAL, stop).run("opening hours", || async { self.reclaim_due() }).await;
     }
 
     fn reclaim_due(&self) -> Result<(), EngineError> {

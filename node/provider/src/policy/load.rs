@@ -1,6 +1,6 @@
 //! Measures the host's own load: the processor time that its tenants' machines have not used.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, convert::Infallible, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
@@ -53,18 +53,20 @@ impl Policies {
     /// Samples only while an offer needs it. A host that cannot be measured is neither idle nor busy.
     pub(super) async fn keep_measuring(&self, stop: &CancellationToken) {
         let Some(limits) = self.config.policies.idle else { return };
-        let mut runner = Runner::every(Duration::from_secs(SAMPLE_SECONDS), stop);
-        let mut last = None;
-        while runner.next().await {
+        let last = Mutex::new(None);
+        let pass = || async {
             let is_needed = self.with_policies().is_ok_and(|all| all.iter().any(|one| one.policy.when_idle));
             let sample = if is_needed { self.sample().await } else { None };
+            let mut last = last.lock();
             let mut watch = self.load.0.lock();
             match sample.as_ref().zip(last.as_ref()).and_then(|(sample, last)| sample.load_since(last)) {
                 Some(load_percent) => watch.observe(load_percent, self.core.now(), limits),
                 None => *watch = IdleWatch::default(),
             }
-            last = sample;
-        }
+            *last = sample;
+            Ok::<_, Infallible>(())
+        };
+        Runner::every(Duration::from_secs(SAMPLE_SECONDS), stop).run("the host's load", pass).await;
     }
 
     async fn sample(&self) -> Option<Sample> {

@@ -20,17 +20,15 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 impl Policies {
     pub(super) async fn keep_prices(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(INTERVAL.min(self.config.policies.feed.poll), stop);
         let mut stepped_at = Instant::now();
-        while runner.next().await {
+        let pass = || {
             let steps = stepped_at.elapsed().as_secs() >= auto::STEP_SECONDS;
             if steps {
                 stepped_at = Instant::now();
             }
-            if let Err(error) = self.reprice(steps).await {
-                tracing::warn!(%error, "cannot update the prices of offers; trying again");
-            }
-        }
+            self.reprice(steps)
+        };
+        Runner::every(INTERVAL.min(self.config.policies.feed.poll), stop).run("prices", pass).await;
     }
 
     /// Reads the feed if an offer needs it, and stores each price. With `steps`, automatic ones move.

@@ -23,7 +23,9 @@ const REPLACED_WITHIN: u64 = 80;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Steps {
-    pub(crate) async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
+    /// Gives a lease up that this node provides: the unused escrow goes to the buyer, and NOTICE seconds of the
+    /// bond are burned (all of it if the activation is overdue). That it is to end is on disk before the transaction.
+    pub async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
         let closed = match self.core.chain.undisputed_lease(id).await?.view.state {
             LeaseState::Opened => self.abort(id).await,
             LeaseState::Active => {

@@ -1,8 +1,8 @@
 //! Settles the bids for which this node has a mandate.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use sublet_base::failpoint;
-use sublet_chain::Call;
+use sublet_chain::{Call, ChainError, Requester, TxReport};
 use sublet_core::EngineError;
 use sublet_market::LeaseState;
 use sublet_store::Promise;
@@ -37,7 +37,7 @@ impl Steps {
             Some(Call::Settle { bid: promise.bid, accept: mandate })
         };
         let Some(call) = call else { return self.note_counterparty_failed(id) };
-        match self.core.settle_bid(buyer, signer, call).await {
+        match self.send_settlement(buyer, signer, call).await {
             Ok(report) => {
                 let tx = report.hash;
                 let gas = report.gas_used;
@@ -85,5 +85,19 @@ impl Steps {
     /// The capacity stays held until the accept's last second: with it the buyer may still settle.
     fn note_refused(&self, id: B256) -> Result<(), EngineError> {
         promises::update(&self.core.store, id, |promise| promise.refused = true)
+    }
+
+    /// A bid that a voucher pays for is settled through the contract `Vouchers`.
+    async fn send_settlement(
+        &self,
+        buyer: Requester,
+        signer: Address,
+        call: Call,
+    ) -> Result<TxReport, ChainError> {
+        let call = match self.core.account.voucher_behind(buyer.account, signer).await? {
+            Some(voucher) => self.core.account.through_voucher(voucher.account, call).await?,
+            None => call,
+        };
+        self.core.send_for(call, buyer).await
     }
 }

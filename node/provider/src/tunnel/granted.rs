@@ -3,15 +3,19 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream};
-use sublet_core::{Core, vouchers::NoRole};
+use sublet_core::{
+    Core,
+    vouchers::{NoRole, check_role, check_voucher},
+};
 use sublet_market::{Offer, Roles, TunnelRefusal, TunnelRequest, Voucher};
-use sublet_runtime::{Runner, changed};
+use sublet_runtime::Runner;
 use tokio::{
     sync::{Notify, Semaphore, SemaphorePermit},
     time::Instant,
@@ -19,6 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Client, Gate, Places};
+use crate::each_block::EachBlock;
 use crate::hooks::ProviderHook;
 
 /// Who asks for it has so much money in the Market as this many seconds of the unit cost, unless he is a validator.
@@ -65,7 +70,7 @@ impl Granted {
         // What needs no question comes first.
         Gate::of(&self.core).judge(&client, request)?;
         let _turn = self.turn()?;
-        match self.core.check_role(node, request.lease, voucher, Roles::SSH).await {
+        match check_role(&self.core.chain, node, request.lease, voucher, Roles::SSH).await {
             Ok(()) => Ok(client),
             Err(NoRole::NotGranted(why)) => {
                 tracing::debug!(lease = %request.lease, %node, why, "a visitor was refused");
@@ -104,7 +109,7 @@ impl Granted {
         if self.inspector(node, voucher, None).await.is_ok() {
             return Ok(());
         }
-        self.core.check_voucher(node, voucher).await.map_err(|no| match no {
+        check_voucher(&self.core.chain, node, voucher).await.map_err(|no| match no {
             NoRole::NotGranted(_) => TunnelRefusal::NotGranted,
             NoRole::Unknown(_) => TunnelRefusal::Busy,
         })?;
@@ -120,14 +125,13 @@ impl Granted {
 
     /// Ends the streams of those who do not have the role any more, until `stop`.
     pub(super) async fn run(&self, places: &Places, stop: &CancellationToken) {
-        let mut heads = self.core.chain.heads();
-        let mut sure = HashMap::<(B256, Address), Instant>::new();
-        let mut runner = Runner::every(RECHECK_EVERY, stop).woken_by(&self.came).delayed();
-        while runner.next_or(changed(&mut heads)).await {
+        let sure = tokio::sync::Mutex::new(HashMap::<(B256, Address), Instant>::new());
+        let pass = || async {
             let open = places.granted();
             if !open.is_empty() {
                 self.core.chain.follow_closely();
             }
+            let mut sure = sure.lock().await;
             sure.retain(|client, _| open.contains(client));
             let over = self.without_role(open, &mut sure).await;
             if !over.is_empty() {
@@ -136,7 +140,10 @@ impl Granted {
                     _ => true,
                 });
             }
-        }
+            Ok::<_, Infallible>(())
+        };
+        let checker = EachBlock { heads: self.core.chain.heads(), pass };
+        Runner::every(RECHECK_EVERY, stop).woken_by(&self.came).delayed().run("grants", checker).await;
     }
 
     /// Which of these clients may not stay. `sure` says when the chain has last spoken for each.

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Whoever asks gets no machine: a script of the guest (`guest/prove`) answers, which knows four questions. What comes of the answers is
-//! judged by who asks (buyer/trial.rs). A node that dies in the middle finds a machine that nothing explains, and removes it.
+//! judged by who asks (node/buyer/src/trial.rs). A node that dies in the middle finds a machine that nothing explains, and removes it.
 
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
 

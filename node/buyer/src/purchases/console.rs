@@ -6,19 +6,19 @@ use sublet_market::{TradeRequest, TradeResponse};
 use sublet_p2p::P2p;
 use sublet_store::{ChainLease, Purchase};
 
-use super::Buyer;
+use super::{Purchases, require_machine};
 
-impl Buyer {
+impl Purchases {
     /// The last console lines of a lease of ours: the kept ones after its end, the provider's before.
     pub async fn console(&self, id: B256) -> Result<Vec<String>, EngineError> {
         let purchase = self.core.store.find::<Purchase>(id.as_slice())?;
-        purchase.iter().try_for_each(super::adopt::require_machine)?;
+        purchase.iter().try_for_each(require_machine)?;
         let kept = purchase.map(|purchase| purchase.console).unwrap_or_default();
         if kept.is_empty() { self.ask_console(id).await } else { Ok(kept) }
     }
 
     /// Keeps what can be had: whether or not the provider still answers, the lease is over.
-    pub(super) async fn keep_console(&self, id: B256) -> Result<(), EngineError> {
+    pub(crate) async fn keep_console(&self, id: B256) -> Result<(), EngineError> {
         match self.ask_console(id).await {
             Ok(console) => self.update(id, |p| p.console = console),
             Err(error) => {

@@ -1,41 +1,17 @@
 //! Keeps a restored backup from spending a top-up budget again.
 
-use std::fs;
-
 use alloy_primitives::B256;
-use sublet_base::home::HomeError;
 use sublet_chain::LeaseView;
-use sublet_core::{EngineError, error::LocalError, ledger::RESTORED_AT};
+use sublet_core::{EngineError, ledger::RESTORED_AT};
 use sublet_store::{ChainLease, Purchase};
 
-use super::{Buyer, NewBid};
+use super::Funding;
+use crate::bids::NewBid;
 
-impl Buyer {
+impl Funding {
     /// When the home was last restored, Unix seconds. Budgets from before that do not know all that they have paid for.
     pub fn last_restore(&self) -> Result<Option<u64>, EngineError> {
         Ok(self.core.store.meta(RESTORED_AT)?)
-    }
-
-    /// Marks the open purchases if the home has just been restored. Call it before the chain is followed.
-    ///
-    /// # Errors
-    /// The store or the home cannot be written.
-    pub fn note_restore(&self) -> Result<(), EngineError> {
-        let path = self.home.restored_marker();
-        if !path.exists() {
-            return Ok(());
-        }
-        for purchase in self.core.store.all::<Purchase>()?.iter().filter(|purchase| !purchase.from_backup) {
-            let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
-            let funded_until = lease.map_or(0, |lease| lease.view.funded_until.into());
-            self.update(purchase.id, |p| {
-                (p.from_backup, p.topped_up_to) = (true, p.topped_up_to.max(funded_until))
-            })?;
-        }
-        self.core.store.put_meta(RESTORED_AT, &sublet_base::wall::unix_seconds())?;
-        self.hooks.iter().try_for_each(|hook| hook.on_restore())?;
-        fs::remove_file(&path)
-            .map_err(|source| LocalError::Home(HomeError::Io { action: "remove", path, source }).into())
     }
 
     /// Brings the stored budget of a restored purchase up to `lease`, which may be newer than the store's.
@@ -47,7 +23,7 @@ impl Buyer {
     }
 
     /// The same for a purchase that was just read, and is changed too.
-    pub(super) fn deduct_from(
+    pub(crate) fn deduct_from(
         &self,
         purchase: &mut Purchase,
         lease: &LeaseView,
@@ -56,11 +32,11 @@ impl Buyer {
         if !deduct(purchase, lease, started_at) {
             return Ok(());
         }
-        self.update(purchase.id, |stored| _ = deduct(stored, lease, started_at))
+        self.purchases.update(purchase.id, |stored| _ = deduct(stored, lease, started_at))
     }
 
     /// Limits the top-up budget of a bid to what its predecessor has left by now. A service sets the budgets of its own bids.
-    pub(super) async fn limit_inherited_budget(&self, new: &mut NewBid) -> Result<(), EngineError> {
+    pub(crate) async fn limit_inherited_budget(&self, new: &mut NewBid) -> Result<(), EngineError> {
         let Some(id) = new.predecessor().filter(|_| new.claim.is_none()) else { return Ok(()) };
         let Some(mut old) = self.core.store.find::<Purchase>(id.as_slice())? else { return Ok(()) };
         if old.from_backup {

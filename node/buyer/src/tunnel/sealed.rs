@@ -15,10 +15,8 @@ use sublet_p2p::{TunnelStream, seal};
 use sublet_store::{ChainLease, Host, Purchase, is_sublet};
 use tokio::{io::AsyncReadExt as _, time::timeout};
 
-use super::{
-    mandates::offer_of,
-    tunnel::{Tunnels, ask_on},
-};
+use super::{Tunnels, ask_on};
+use crate::mandates::offer_of;
 
 /// For the handshake and what the host says: two round trips through the provider.
 const SEALED_WITHIN: Duration = Duration::from_secs(15);
@@ -76,7 +74,7 @@ impl Tunnels {
     }
 
     /// Fails unless the host of a sublet machine knows the host key that its `provider` has named.
-    pub(super) async fn check_access(
+    pub(crate) async fn check_access(
         &self,
         provider: B256,
         lease: &ChainLease,

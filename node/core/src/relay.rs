@@ -1,7 +1,7 @@
-//! Calls about a lease that its buyer signs and its provider's node sends, for buyers that have tokens and no gas money.
+//! Relayed transactions: a buyer that has tokens and no gas signs a call about a lease, and its provider's node sends it.
 //!
 //! The contract takes such a call for the buyer's own, once. A provider may refuse or be gone, and sends no reject or abort. The
-//! end of a lease then goes to another [`Courier`], because the time that is paid for is at stake.
+//! end of a lease then goes to an [`EndRelayer`], because the time that is paid for is at stake.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ use super::{Core, EngineError};
 pub const BLOCK_LIMIT: Duration = Duration::from_secs(15);
 /// The shortest top-up that a provider sends, seconds; and the shortest while more than that is left. Each costs it gas, and
 /// so many of them cost their buyer more.
-const LEAST: u32 = 300;
-const LEAST_IN_ADVANCE: u32 = 3_600;
+const MIN_TOP_UP: u32 = 300;
+const MIN_TOP_UP_IN_ADVANCE: u32 = 3_600;
 /// Seconds for which the signed end of a lease is valid at least.
 const END_LIFE: u64 = 120;
 
@@ -29,20 +29,21 @@ const END_LIFE: u64 = 120;
 pub fn is_worth_sending(lease: &LeaseView, secs: u32, now: u64) -> bool {
     let left = u64::from(lease.funded_until).saturating_sub(now);
     let is_last = secs > 0 && lease.funded_until.saturating_add(secs) == lease.max_end;
-    is_last || secs >= LEAST_IN_ADVANCE || (secs >= LEAST && left <= LEAST_IN_ADVANCE.into())
+    is_last || secs >= MIN_TOP_UP_IN_ADVANCE || (secs >= MIN_TOP_UP && left <= MIN_TOP_UP_IN_ADVANCE.into())
 }
 
 /// The rule of [`is_worth_sending`], for people.
-pub fn top_ups_sent() -> String {
-    let (least, in_advance) = (format_duration(LEAST.into()), format_duration(LEAST_IN_ADVANCE.into()));
+pub fn top_up_rule() -> String {
+    let minimum = format_duration(MIN_TOP_UP.into());
+    let in_advance = format_duration(MIN_TOP_UP_IN_ADVANCE.into());
     format!(
-        "top-ups of at least {in_advance} ({least} if at most {in_advance} is left), or up to the lease's latest end"
+        "top-ups of at least {in_advance} ({minimum} if at most {in_advance} is left), or up to the lease's latest end"
     )
 }
 
 /// The fewest seconds that can be added to a lease, unless they reach its latest end.
-pub fn least_top_up(purchase: &Purchase) -> u32 {
-    if purchase.without_gas { LEAST } else { 0 }
+pub fn min_top_up(purchase: &Purchase) -> u32 {
+    if purchase.without_gas { MIN_TOP_UP } else { 0 }
 }
 
 /// Until when a signed call about a lease is valid, chain time.
@@ -73,7 +74,8 @@ fn is_effect_of(call: &Call, lease: B256, before: &LeaseView, event: &MarketEven
 
 /// The service that has somebody other than the provider send the end of a lease.
 #[async_trait]
-pub trait Courier: Send + Sync {
+pub trait EndRelayer: Send + Sync {
+    /// Returns the transaction once it is in a block.
     async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError>;
 }
 
@@ -88,7 +90,7 @@ impl Core {
         sent
     }
 
-    /// Makes a call about a lease: by a transaction of this node, or where it has no gas money and is the buyer, by one of
+    /// Makes a call about a lease: by a transaction of this node, or where it has no gas and is the buyer, by one of
     /// its provider's. The report's fee is what this wallet has paid.
     pub async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {
         self.execute_for(call, id, None).await
@@ -101,15 +103,15 @@ impl Core {
         id: B256,
         lease: Option<&LeaseView>,
     ) -> Result<TxReport, ChainError> {
-        let is_errand = matches!(call, Call::Close { .. } | Call::TopUp { .. });
+        let is_relayed = matches!(call, Call::Close { .. } | Call::TopUp { .. });
         let sent = match self.account.execute(call.clone()).await {
-            Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id, lease).await,
+            Err(ChainError::GasMoney { .. }) if is_relayed => self.relay_by_provider(&call, id, lease).await,
             done => done,
         };
         let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
-        let courier = self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent);
-        let Some((courier, end)) = courier.zip(call.lease_end()) else { return sent };
-        match courier.end_lease(end).await {
+        let relayer = self.end_relayer.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent);
+        let Some((relayer, end)) = relayer.zip(call.lease_end()) else { return sent };
+        match relayer.end_lease(end).await {
             Ok(report) if report.events.iter().any(|event| is_end_of(id, event)) => {
                 Ok(TxReport { call: call.name().to_owned(), ..report })
             }
@@ -122,30 +124,30 @@ impl Core {
     }
 
     /// Asks the provider to send a call. `signed_for` takes the place of the lease in the store, which may lag.
-    pub async fn have_it_sent(
+    pub async fn relay_by_provider(
         &self,
         call: &Call,
         id: B256,
         signed_for: Option<&LeaseView>,
     ) -> Result<TxReport, ChainError> {
-        let (name, address) = (call.name(), self.account.key());
+        let name = call.name();
+        let address = self.account.key();
         let failed = |why: &str, may_come| {
             Err(ChainError::NotSentFor { call: name, address, why: why.to_owned(), may_come })
         };
         let lease = self.store.get::<ChainLease>(id.as_slice()).ok().flatten();
-        let Some((lease, node)) = lease.and_then(|lease| lease.provider_node().map(|node| (lease, node)))
-        else {
+        let Some((node, lease)) = lease.and_then(|lease| Some((lease.provider_node()?, lease))) else {
             return failed("this node does not know whose lease it is", false);
         };
         let view = match signed_for {
             Some(view) => view.clone(),
-            // The chain takes the call from the activation's block on; the store knows of that only once it is deep.
+            // The chain takes the call from the activation's block on; the store knows of that only once it is confirmed.
             None if lease.view.state == LeaseState::Opened => self.chain.lease(id).await?,
             None => lease.view,
         };
         // A signature that a provider refuses could still be sent later, so it would use up budget.
         if matches!(*call, Call::TopUp { secs, .. } if !is_worth_sending(&view, secs, self.now())) {
-            return Err(ChainError::ShortTopUp { rule: top_ups_sent() });
+            return Err(ChainError::ShortTopUp { rule: top_up_rule() });
         }
         let unsigned = self.chain.to_sign(call, valid_until(call, &view, self.now()));
         let signature = self.account.sign_digest(unsigned.digest(&self.chain.domain())).await?;

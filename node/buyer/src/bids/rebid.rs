@@ -1,21 +1,35 @@
-//! A lease that failed its buyer is bid for again, without the provider that failed, for what is left of the time.
+//! Bids in the place of ended leases: with another provider for the time that is left, or with the same one for the disk that
+//! it has kept.
 
 use alloy_primitives::B256;
 use sublet_base::phase::OnFailure;
-use sublet_core::EngineError;
-use sublet_market::{EndReason, MachineSpec, MarketEvent, TradeTerms, limits::MIN_DURATION_SECONDS};
-use sublet_store::{ChainLease, Purchase};
+use sublet_core::{
+    EngineError,
+    error::LeaseError,
+    incidents::{DISK_NOT_RESTORED, MACHINE_DOWN, MACHINE_LOST},
+};
+use sublet_market::{
+    EndReason, Explanation, LeaseState, MachineSpec, MarketEvent, TradeTerms,
+    amount::{format_duration, format_hourly},
+    limits::{MAX_HOST_NAME_BYTES, MIN_DURATION_SECONDS},
+};
+use sublet_store::{ChainLease, Ending, Incident, Purchase};
 
-use super::{Buyer, NewBid};
+use super::{Bids, NewBid};
+use crate::purchases::require_terms;
 
 /// How long such a bid stands, seconds.
 const VALID_FOR: u32 = 600;
 
-impl Buyer {
+impl Bids {
     /// Posts the bid that takes the place of a failed one, if its owner wants that and there is time left.
     /// What prevents it is noted; the failed one is closed either way.
-    pub(super) async fn rebid(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
+    pub(crate) async fn rebid(
+        &self,
+        id: B256,
+        has_destination: impl FnOnce() -> Result<bool, EngineError>,
+    ) -> Result<(), EngineError> {
+        let purchase = self.purchases.get(id)?;
         let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
         if purchase.policy.on_failure != OnFailure::Rebid
             || purchase.restore
@@ -24,7 +38,7 @@ impl Buyer {
             return Ok(());
         }
         // A machine that moves has two leases: what becomes of one of them leaves it in the other.
-        if self.is_elsewhere(&purchase)? {
+        if self.has_stayed(&purchase)? || has_destination()? {
             return Ok(());
         }
         let left = time_left(&purchase, &lease);
@@ -34,7 +48,7 @@ impl Buyer {
             return Ok(());
         }
         // A crash may have come after the new one was stored.
-        if self.is_replaced(id)? {
+        if self.purchases.is_replaced(id)? {
             return Ok(());
         }
         let mut new = match purchase.policy.reservation {
@@ -55,22 +69,117 @@ impl Buyer {
             Err(error) if error.is_passing() => Err(error),
             Err(error) => {
                 tracing::warn!(bid = %id, %error, "the lease failed and cannot be bid for again");
-                self.update(id, |p| p.trouble = Some(format!("not bid for again: {error}")))
+                self.purchases.update(id, |p| p.trouble = Some(format!("not bid for again: {error}")))
             }
         }
     }
 
-    /// Whether a bid was posted in the place of a lease.
-    pub fn is_replaced(&self, id: B256) -> Result<bool, EngineError> {
-        Ok(self.core.store.successors(id)?.iter().any(|purchase| purchase.continues == Some(id)))
-    }
-
-    /// Whether the machine that a lease was for is in another one: the one that it was to come from, or to go on in.
-    fn is_elsewhere(&self, purchase: &Purchase) -> Result<bool, EngineError> {
+    /// Whether the machine that a lease was for is still in the one that it was to come from.
+    fn has_stayed(&self, purchase: &Purchase) -> Result<bool, EngineError> {
         let old = purchase.manifest.migrate_from;
         let old = old.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?.flatten();
-        let has_stayed = old.is_some_and(|old| (old.is_open() && old.ending.is_none()) || old.restore);
-        Ok(has_stayed || self.handovers.has_destination(self, purchase.id)?)
+        Ok(old.is_some_and(|old| (old.is_open() && old.ending.is_none()) || old.restore))
+    }
+
+    /// Adds to the incident of a lost lease that another machine takes its place, so that its owner rents no second one.
+    fn report_replacement(&self, id: B256, new: &Purchase) -> Result<(), EngineError> {
+        let time = format_duration(new.bid.order.duration.into());
+        let rate = new.bid.order.max_rate;
+        let price = match new.policy.reservation {
+            Some(_) => "from its reservation".to_owned(),
+            None => format!("at up to {}", format_hourly(rate)),
+        };
+        for kind in [MACHINE_DOWN, MACHINE_LOST] {
+            self.core.store.update::<Incident>(&Incident::key_of(kind, &id.to_string()), |incident| {
+                incident.what +=
+                    &format!("; this node has bid for a replacement with an empty disk, for {time} {price}");
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
+    pub async fn revive(
+        &self,
+        id: B256,
+        duration: u32,
+        max_rate: Option<u64>,
+    ) -> Result<(Purchase, Explanation), EngineError> {
+        let new = self.revival(id, duration, max_rate).await?;
+        Box::pin(self.post_bid(NewBid { by_owner: true, ..new })).await
+    }
+
+    async fn revival(&self, id: B256, duration: u32, max_rate: Option<u64>) -> Result<NewBid, EngineError> {
+        let old = self.core.store.find::<Purchase>(id.as_slice())?.ok_or(LeaseError::BidUnknown { id })?;
+        require_terms(&old)?;
+        let has_disk = |next: &Purchase| {
+            next.manifest.disk_of == Some(id)
+                && next.is_open()
+                && next.accept.is_some()
+                && next.ending.is_none()
+        };
+        if let Some(next) = self.core.store.successors(id)?.into_iter().find(has_disk) {
+            return Err(LeaseError::RevivedAlready { id, by: next.called() }.into());
+        }
+        if old.is_open() {
+            // Its funds may have run out. Nobody else can end it before the hold period is over.
+            let lease = self.core.chain.lease(id).await?;
+            if lease.state == LeaseState::Active && !lease.is_paid(self.core.now()) {
+                Box::pin(self.endings.end(id, Ending::Close)).await?;
+            }
+        }
+        let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
+        if let Some(name) = &new.machine.name {
+            new.machine.name = Some(self.free_name(name, id)?);
+        }
+        // A successor keeps the volumes that it has. The disk's own versions can then be read beside them.
+        for other in
+            self.core.store.all::<Purchase>()?.iter().filter(|other| other.id != id && other.ending.is_none())
+        {
+            new.policy.volumes.retain(|name, _| !other.policy.volumes.contains_key(name));
+        }
+        // It has been done on that disk.
+        new.machine.user_data = None;
+        match max_rate {
+            Some(max_rate) => new.terms.max_rate = max_rate,
+            None => new.policy.reservation = old.policy.reservation,
+        }
+        Ok(new)
+    }
+
+    /// The name of the ended lease `id`, or if another machine has it by now, the first free one of `NAME-old`, `NAME-old2`, …
+    fn free_name(&self, name: &str, id: B256) -> Result<String, EngineError> {
+        let mut free = name.to_owned();
+        let mut tried = 0_u32;
+        while self.core.store.purchases_called(&free)?.iter().any(|other| other.id != id) {
+            tried += 1;
+            let suffix = if tried == 1 { "-old".to_owned() } else { format!("-old{tried}") };
+            free = format!("{name:.0$}{suffix}", MAX_HOST_NAME_BYTES - suffix.len());
+        }
+        Ok(free)
+    }
+
+    /// Rents the disk of an ended lease again for the time that was left, where a failed migration asks for that. A deployment
+    /// does it for its own machines.
+    pub(crate) async fn restore_disk(&self, id: B256) -> Result<(), EngineError> {
+        let store = &self.core.store;
+        let purchase = self.purchases.get(id)?;
+        if !purchase.restore || self.purchases.manager().managed(id)?.is_some() {
+            return Ok(());
+        }
+        // A crash may have come after the bid was stored.
+        let is_done = store.successors(id)?.iter().any(|one| one.manifest.disk_of == Some(id));
+        let Some(lease) = store.get::<ChainLease>(id.as_slice())?.filter(|_| !is_done) else { return Ok(()) };
+        let duration = time_left(&purchase, &lease).max(MIN_DURATION_SECONDS);
+        let revived = async { Box::pin(self.post_bid(self.revival(id, duration, None).await?)).await };
+        match revived.await {
+            Ok(_) => Ok(()),
+            Err(error) if error.is_passing() => Err(error),
+            Err(error) => {
+                let what = format!("{}: its disk could not be rented again: {error}", purchase.called());
+                Ok(self.core.raise(DISK_NOT_RESTORED, id, what, format!("sublet lease revive {id}"))?)
+            }
+        }
     }
 }
 
@@ -86,7 +195,7 @@ fn has_failed(purchase: &Purchase, lease: &ChainLease) -> bool {
 
 /// Seconds that were paid for and not had. Unused top-ups count with what they buy at the bid's maximum rate, so that the next
 /// lease costs no more than its owner has allowed.
-pub(super) fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
+fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
     let duration = purchase.bid.order.duration;
     let never_answered = purchase.failure.is_some() && !purchase.reached;
     let (Some(started), Some(end), false) = (lease.started_at(), &lease.end, never_answered) else {
@@ -111,7 +220,8 @@ fn topped_up_to(lease: &ChainLease) -> u64 {
 
 /// The next lease's seconds and top-up budget. One that renews itself may have almost nothing `left`, so its budget pays then.
 fn with_budget(purchase: &Purchase, left: u32) -> (u32, u128) {
-    let (bid, budget) = (&purchase.bid.order, purchase.policy.top_up_budget);
+    let bid = &purchase.bid.order;
+    let budget = purchase.policy.top_up_budget;
     let wanted = if left < MIN_DURATION_SECONDS { bid.duration.saturating_sub(left) } else { 0 };
     let more = wanted.min(seconds_for(purchase, budget));
     (left.saturating_add(more), budget.saturating_sub(u128::from(more) * u128::from(bid.max_rate)))
@@ -131,7 +241,8 @@ pub fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> NewBid {
 
 /// A bid on the terms of an earlier one, with a new disk. It uses no reservation, so after one it needs a rate of its own.
 pub fn like(purchase: &Purchase, duration: u32) -> NewBid {
-    let (bid, mut policy) = (&purchase.bid.order, purchase.policy.clone());
+    let bid = &purchase.bid.order;
+    let mut policy = purchase.policy.clone();
     let is_on_demand = policy.reservation.take().is_none();
     let terms = TradeTerms {
         unit: purchase.spec.unit,

@@ -1,11 +1,13 @@
 //! A new bid: checked against the balance, signed, stored, gossiped.
 
+pub mod rebid;
+
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use sublet_base::{failpoint, login_keys};
 use sublet_core::{
-    EngineError,
+    Core, EngineError,
     admit::{self, NotAdmitted},
     error::{BidError, Unfunded},
     ledger::{Renewal, account::Means},
@@ -14,13 +16,17 @@ use sublet_core::{
 use sublet_infra::{BidPolicy, volume::delay_user_data};
 use sublet_market::{
     Bid, Explanation, Ignored, MachineSpec, Manifest, Order as _, OrderMessage, Spec, Token, TradeTerms,
-    labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
+    labels::check_labels, limits::MAX_PORTS,
 };
 use sublet_store::{NetPlace, Purchase, Source, Sublease};
 
-use super::{
-    Buyer, NET_PORT,
-    hooks::{Claim, Draft},
+use crate::{
+    candidates::Candidates,
+    end::Endings,
+    fund::Funding,
+    hooks::{Claim, Draft, Hooks},
+    ports::NET_PORT,
+    purchases::Purchases,
 };
 
 /// What a bid says whose node has nothing to pay gas with.
@@ -114,7 +120,35 @@ struct Drafted {
     warnings: Vec<String>,
 }
 
-impl Buyer {
+/// Checks, signs, stores and announces bids.
+pub struct Bids {
+    core: Arc<Core>,
+    hooks: Hooks,
+    purchases: Arc<Purchases>,
+    candidates: Arc<Candidates>,
+    funding: Arc<Funding>,
+    endings: Arc<Endings>,
+}
+
+impl Bids {
+    pub(crate) fn new(
+        core: &Arc<Core>,
+        hooks: &Hooks,
+        purchases: &Arc<Purchases>,
+        candidates: &Arc<Candidates>,
+        funding: &Arc<Funding>,
+        endings: &Arc<Endings>,
+    ) -> Self {
+        Self {
+            core: core.clone(),
+            hooks: hooks.clone(),
+            purchases: purchases.clone(),
+            candidates: candidates.clone(),
+            funding: funding.clone(),
+            endings: endings.clone(),
+        }
+    }
+
     /// What has to be deposited in the Market before a bid can be posted: nobody moves money for one that is refused.
     ///
     /// # Errors
@@ -122,15 +156,18 @@ impl Buyer {
     pub async fn check_bid(&self, new: &NewBid) -> Result<BidCosts, EngineError> {
         let new = &self.completed(new.clone()).await?;
         let Drafted { bid, means, spec, deposit, mut warnings, .. } = self.drafted(new).await?;
-        let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
-        let needed = needed.saturating_add(self.renewal_reserve()?);
+        let needed = bid.budget().max(self.candidates.floor()).saturating_add(means.reserved);
+        let needed = needed.saturating_add(self.funding.renewal_reserve()?);
         let terms = TradeTerms { traits: spec.traits.clone(), ..new.terms.clone() };
         let mut offers = Vec::new();
         // A reservation has an offer of its own, which is not in the book.
         if new.policy.reservation.is_none() {
-            offers = self.quotes_once_funded(&terms, &new.policy)?;
+            offers = self.candidates.quotes_once_funded(&terms, &new.policy)?;
             if offers.is_empty() {
-                warnings.push(format!("no offer fits now: {}", self.why_no_offer(&terms, &new.policy)?));
+                warnings.push(format!(
+                    "no offer fits now: {}",
+                    self.candidates.why_no_offer(&terms, &new.policy)?
+                ));
             }
             offers.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
         }
@@ -143,7 +180,7 @@ impl Buyer {
             free: means.account.free,
             needed,
         };
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             warnings.extend(hook.warnings(&draft).await?);
         }
         Ok(BidCosts {
@@ -154,7 +191,7 @@ impl Buyer {
     }
 
     async fn completed(&self, mut new: NewBid) -> Result<NewBid, EngineError> {
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             new = hook.complete_bid(new).await?;
         }
         Ok(new)
@@ -165,54 +202,55 @@ impl Buyer {
         self.core.chain.deployment().require_current()?;
         new.terms.check()?;
         let mut terms = new.terms.clone();
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             terms = hook.bid_terms(new, terms).await?;
         }
         new.policy.require.check().map_err(EngineError::input)?;
-        let only = new.disk_of.map(|old| self.keeper_of(old)).transpose()?;
+        let only = new.disk_of.map(|old| self.purchases.disk_holder_of(old)).transpose()?;
         self.check_name(new)?;
         check_labels(&new.policy.labels).map_err(EngineError::input)?;
         let source =
             new.migrate_from.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?;
         let manifest = manifest_of(new, source.flatten().as_ref())?;
         let hash = manifest.hash().map_err(EngineError::input)?;
-        let (mut traits, mut warnings) = (terms.traits.clone(), Vec::new());
-        for hook in &self.hooks {
+        let mut traits = terms.traits.clone();
+        let mut warnings = Vec::new();
+        for hook in self.hooks.iter() {
             warnings.extend(hook.admit_bid(new)?);
             traits = hook.bid_traits(traits).await?;
         }
         let spec = Spec { unit: terms.unit, units: terms.units, traits, manifest: hash };
         let net = self.net_of(new)?;
         let means = self.core.means().await?;
-        let keeper = only.map(|(provider, _)| provider);
-        let bid = self.draft(&terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
+        let disk_holder = only.map(|(provider, _)| provider);
+        let bid = self.candidates.draft(&terms, disk_holder, &spec, means.account.epoch)?;
         spec.check().map_err(EngineError::input)?;
         let renewal =
             if new.claim.is_some() { Renewal::Managed } else { Renewal::UpTo(new.policy.top_up_budget) };
         let cost = self.core.ledger.cost_of_bid(&terms, renewal);
-        self.core.ledger.check_day_of_bid(&bid, cost.deposit, || self.kept_for_renewals())?;
+        self.core.ledger.check_day_of_bid(&bid, cost.deposit, || self.funding.kept_for_renewals())?;
         if !new.by_owner {
             self.core.ledger.check_token_of_bid(&new.policy, new.terms.units, new.continues, &cost)?;
         }
         let until = self.core.now() + u64::from(bid.max_activate_within) + u64::from(bid.duration);
-        self.core.check_held_voucher(bid.provider, bid.budget(), until).await?;
+        self.core.account.check_held_voucher(bid.provider, bid.budget(), until).await?;
         Ok(Drafted { bid, spec, manifest, only, net, means, deposit: cost.deposit, warnings })
     }
 
     /// Whether `count` bids on these terms fit the daily budget together.
     pub fn check_budget_of_terms(&self, terms: &TradeTerms, count: u32) -> Result<(), EngineError> {
-        let mut bid = self.imagined(terms)?.0;
+        let mut bid = self.candidates.imagined(terms)?.0;
         bid.max_rate = bid.max_rate.saturating_mul(count.into());
         let deposit =
             self.core.ledger.cost_of_bid(terms, Renewal::Managed).deposit.saturating_mul(count.into());
-        self.core.ledger.check_day_of_bid(&bid, deposit, || self.kept_for_renewals())
+        self.core.ledger.check_day_of_bid(&bid, deposit, || self.funding.kept_for_renewals())
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
     pub async fn post_bid(&self, new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
         self.core.chain.wake().await;
         let mut new = self.completed(new).await?;
-        self.limit_inherited_budget(&mut new).await?;
+        self.funding.limit_inherited_budget(&mut new).await?;
         let _lock = self.core.ledger.lock().await;
         let Drafted { bid, spec, manifest, only, net, means, deposit, .. } = self.drafted(&new).await?;
         self.check_funds(&bid, &means).await?;
@@ -235,19 +273,19 @@ impl Buyer {
             validators_deposit: Some(deposit),
             ..Purchase::new(id, bid, spec, manifest)
         };
-        let explanation = self.explain(&purchase, self.core.now());
+        let explanation = self.candidates.explain(&purchase, self.core.now());
         // On disk before anybody hears of it: a peer may answer, and a provider hold capacity, at once.
         if let Some(claim) = new.claim {
             claim.record(&self.core.store, id)?;
             failpoint::reach(&["deploy.buy.noted"]);
         }
-        self.auctions.open(id);
-        self.core.store.put(&purchase).inspect_err(|_| self.auctions.close(&id))?;
+        self.candidates.auctions.open(id);
+        self.core.store.put(&purchase).inspect_err(|_| self.candidates.auctions.close(&id))?;
         failpoint::reach(&["buyer.post.stored"]);
-        match self.gossip(&purchase).await {
+        match gossip(&self.core, &purchase).await {
             Ok(()) => {}
             Err(NotAdmitted::Ignored(reason)) => {
-                self.auctions.close(&id);
+                self.candidates.auctions.close(&id);
                 self.core.store.remove::<Purchase>(id.as_slice())?;
                 return Err(BidError::NotAdmitted { reason: reason.to_string() }.into());
             }
@@ -262,40 +300,9 @@ impl Buyer {
     /// The machine's place in a private network. One that moves keeps its address.
     fn net_of(&self, new: &NewBid) -> Result<Option<NetPlace>, EngineError> {
         match new.migrate_from {
-            Some(old) => Ok(self.purchase_of(old)?.net),
+            Some(old) => Ok(self.purchases.get(old)?.net),
             None => self.hooks.iter().find_map(|hook| hook.place_in_net(new).transpose()).transpose(),
         }
-    }
-
-    /// The bid that these terms make.
-    pub(super) fn draft(
-        &self,
-        terms: &TradeTerms,
-        min_bond: u128,
-        only: Option<Address>,
-        spec: &Spec,
-        epoch: u32,
-    ) -> Result<Bid, EngineError> {
-        let salt = random::<8>()?;
-        let bid = Bid {
-            buyer: self.core.account.maker(),
-            // Whoever settles pays the gas: the key that this node has.
-            settler: self.core.account.key(),
-            provider: only.or(terms.provider).unwrap_or_default(),
-            arbiter: arbiter_of(&spec.traits),
-            spec: spec.hash_struct(),
-            node: self.core.node,
-            max_rate: terms.max_rate,
-            min_bond,
-            min_points: terms.min_points,
-            duration: terms.duration,
-            max_activate_within: terms.max_activate_within,
-            valid_until: self.core.now() + u64::from(terms.valid_for),
-            epoch,
-            salt: u64::from_be_bytes(salt),
-        };
-        bid.check().map_err(EngineError::input)?;
-        Ok(bid)
     }
 
     /// A name leads to one machine. That of a lease that is over is free.
@@ -304,7 +311,7 @@ impl Buyer {
         let Some(name) = new.machine.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
         let is_successor = new.claim.is_some() || new.migrate_from.is_some();
         for other in self.core.store.purchases_called(name)? {
-            let is_released = self.manager.managed(other.id)?.is_some_and(|one| one.released);
+            let is_released = self.purchases.manager().managed(other.id)?.is_some_and(|one| one.released);
             // A successor does not wait until its predecessor's lease has ended.
             let gives_way = is_successor && (other.ending.is_some() || is_released);
             if !gives_way && ![new.continues, new.disk_of, new.migrate_from].contains(&Some(other.id)) {
@@ -314,61 +321,21 @@ impl Buyer {
         Ok(())
     }
 
-    /// Counts the bid in our own book and tells every peer of it.
-    async fn gossip(&self, purchase: &Purchase) -> Result<(), NotAdmitted> {
-        let message = OrderMessage::Bid { bid: purchase.bid.clone(), spec: purchase.spec.clone() };
-        match admit::admit(&self.core, message.clone(), self.core.account.key()).await {
-            // By the engine, a moment ago.
-            Ok(()) | Err(NotAdmitted::Ignored(Ignored::Known)) => {}
-            Err(error) => return Err(error),
-        }
-        if let Err(error) = self.core.p2p.publish(message).await {
-            tracing::warn!(
-                %error, bid = %purchase.id,
-                "cannot gossip the bid; asking providers all the same"
-            );
-        }
-        Ok(())
-    }
-
-    /// Finishes what a crash cut off, and says again what was lost with the book at a restart.
-    pub(super) async fn announce_again(&self, purchase: &Purchase) {
-        if self.core.market.book().contains(&purchase.id) {
-            return;
-        }
-        if let Err(error) = self.gossip(purchase).await {
-            tracing::debug!(bid = %purchase.id, %error, "cannot announce the bid again; asking providers all the same");
-        }
-    }
-
-    /// What must be free in the Market for orders to count at all.
-    pub fn floor(&self) -> u128 {
-        self.floor
-    }
-
     /// The bid's budget must be free in the Market now: later is too late for the provider that holds capacity.
     async fn check_funds(&self, bid: &Bid, means: &Means) -> Result<(), EngineError> {
-        let needed = bid.budget().max(self.floor);
-        let (free, promised) = (means.account.free, means.reserved);
-        let renewals = self.renewal_reserve()?;
+        let needed = bid.budget().max(self.candidates.floor());
+        let renewals = self.funding.renewal_reserve()?;
         if means.left() >= needed.saturating_add(renewals) {
             return Ok(());
         }
-        let wallet = self.core.chain.balances(self.core.account.maker()).await?.wallet;
-        let missing = needed.saturating_add(promised).saturating_add(renewals).saturating_sub(free);
-        let (maker, beside, by_floor) =
-            (self.core.account.maker(), means.beside(), bid.budget() < self.floor);
-        Err(BidError::Unfunded(Box::new(Unfunded {
-            needed,
-            missing,
-            free,
-            renewals,
-            wallet,
-            maker,
-            beside,
-            by_floor,
-        }))
-        .into())
+        let maker = self.core.account.maker();
+        let wallet = self.core.chain.balances(maker).await?.wallet;
+        let free = means.account.free;
+        let missing = needed.saturating_add(means.reserved).saturating_add(renewals).saturating_sub(free);
+        let beside = means.beside();
+        let by_floor = bid.budget() < self.candidates.floor();
+        let unfunded = Unfunded { needed, missing, free, renewals, wallet, maker, beside, by_floor };
+        Err(BidError::Unfunded(Box::new(unfunded)).into())
     }
 }
 
@@ -406,4 +373,31 @@ fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, Engi
     }
     manifest.check().map_err(EngineError::input)?;
     Ok(manifest)
+}
+
+/// Counts the bid in our own book and tells every peer of it.
+async fn gossip(core: &Core, purchase: &Purchase) -> Result<(), NotAdmitted> {
+    let message = OrderMessage::Bid { bid: purchase.bid.clone(), spec: purchase.spec.clone() };
+    match admit::admit(core, message.clone(), core.account.key()).await {
+        // By the engine, a moment ago.
+        Ok(()) | Err(NotAdmitted::Ignored(Ignored::Known)) => {}
+        Err(error) => return Err(error),
+    }
+    if let Err(error) = core.p2p.publish(message).await {
+        tracing::warn!(
+            %error, bid = %purchase.id,
+            "cannot gossip the bid; asking providers all the same"
+        );
+    }
+    Ok(())
+}
+
+/// Finishes what a crash cut off, and says again what was lost with the book at a restart.
+pub(super) async fn announce_again(core: &Core, purchase: &Purchase) {
+    if core.book.lock().contains(&purchase.id) {
+        return;
+    }
+    if let Err(error) = gossip(core, purchase).await {
+        tracing::debug!(bid = %purchase.id, %error, "cannot announce the bid again; asking providers all the same");
+    }
 }

@@ -15,16 +15,16 @@ use sublet_market::{
 use sublet_store::Purchase;
 use tokio::time::Instant;
 
-use super::Buyer;
+use super::Candidates;
 
 /// Quotes kept for one bid: the best. Providers who see that many better offers keep silent by themselves.
-const MOST_KEPT: usize = 32;
+const MAX_KEPT: usize = 32;
 /// Accounts that are read from the chain for the quotes of one bid.
-const MOST_READ: usize = 128;
+const MAX_READ: usize = 128;
 /// And of these, for makers without an order here that counts: anybody can invent any number, and nodes for them.
-const MOST_STRANGERS: usize = MOST_READ / 2;
+const MAX_STRANGERS: usize = MAX_READ / 2;
 /// And for one node that quotes: it has one maker, or a few. It may name any number of them.
-const MOST_READ_FOR_ONE: usize = 4;
+const MAX_READ_FOR_ONE: usize = 4;
 /// How long quotes are collected by default when no offer in the book fits.
 const COLLECT_WITHOUT_OFFER: Duration = Duration::from_secs(1);
 
@@ -53,8 +53,8 @@ impl Auction {
     fn may_read(&mut self, node: B256, is_known: bool) -> bool {
         let all: usize = self.read.values().sum();
         let of_one = self.read.get(&node).copied().unwrap_or_default();
-        let room = if is_known { all < MOST_READ } else { self.strangers < MOST_STRANGERS };
-        let may = room && of_one < MOST_READ_FOR_ONE;
+        let room = if is_known { all < MAX_READ } else { self.strangers < MAX_STRANGERS };
+        let may = room && of_one < MAX_READ_FOR_ONE;
         if may {
             self.read.insert(node, of_one + 1);
             self.strangers += usize::from(!is_known);
@@ -68,13 +68,13 @@ impl Auction {
         self.quotes.retain(|known| known.offer.order.provider != quote.offer.order.provider);
         self.quotes.push(quote);
         self.quotes.sort_by_cached_key(|quote| quote.standing(bid));
-        self.quotes.truncate(MOST_KEPT);
+        self.quotes.truncate(MAX_KEPT);
         self.quotes.iter().any(|known| known.digest == digest)
     }
 }
 
 /// The quotes for all bids of ours that are looking for a provider.
-pub(super) struct Auctions {
+pub(crate) struct Auctions {
     open: Mutex<HashMap<B256, Auction>>,
     collect_for: Option<Duration>,
 }
@@ -86,12 +86,12 @@ impl Auctions {
     }
 
     /// The clock of a bid starts: quotes are collected from now on.
-    pub(super) fn open(&self, bid: B256) {
+    pub(crate) fn open(&self, bid: B256) {
         self.with(bid, |_| ());
     }
 
     /// How long to wait for quotes before anybody is asked. The first quote is no reason to hurry: a better one may follow.
-    pub(super) fn collecting(&self, bid: B256, has_candidate: impl FnOnce() -> bool) -> Duration {
+    pub(crate) fn collecting(&self, bid: B256, has_candidate: impl FnOnce() -> bool) -> Duration {
         let usual = || {
             if self.quotes_for(bid).is_empty() && has_candidate() {
                 Duration::ZERO
@@ -109,7 +109,7 @@ impl Auctions {
     }
 
     /// The bid is not looking any more.
-    pub(super) fn close(&self, bid: &B256) {
+    pub(crate) fn close(&self, bid: &B256) {
         self.open.lock().remove(bid);
     }
 
@@ -125,7 +125,8 @@ pub(super) fn merge(book: Vec<Quote>, quotes: Vec<Quote>, bid: B256, now: u64) -
     let live = quotes.into_iter().filter(|quote| now <= quote.offer.order.valid_until);
     for quote in book.into_iter().chain(live) {
         let offer = &quote.offer.order;
-        let (series, rank) = ((offer.provider, offer.series), (quote.rate, u64::MAX - offer.seq));
+        let series = (offer.provider, offer.series);
+        let rank = (quote.rate, u64::MAX - offer.seq);
         let known = best.get(&series).map(|known| (known.rate, u64::MAX - known.offer.order.seq));
         if known.is_none_or(|known| rank < known) {
             best.insert(series, quote);
@@ -136,7 +137,7 @@ pub(super) fn merge(book: Vec<Quote>, quotes: Vec<Quote>, bid: B256, now: u64) -
     merged
 }
 
-impl Buyer {
+impl Candidates {
     /// Takes in what a provider's node quotes for a bid of ours.
     ///
     /// # Errors
@@ -170,7 +171,7 @@ impl Buyer {
             return no(DeclineCode::Malformed, "the offer is not signed by the signer that it names");
         }
         let maker = self.quoting_maker(&purchase, node, provider, signer).await?;
-        let buyer = self.core.market.book().maker(&purchase.bid.order.buyer).copied().unwrap_or_default();
+        let buyer = self.core.book.lock().maker(&purchase.bid.order.buyer).copied().unwrap_or_default();
         let floor = self.floor_for(&purchase);
         let context = MatchContext { now: self.core.now(), provider: &maker, buyer: &buyer, floor };
         if let Some(rule) = first_miss(&offer.order, &purchase.bid.order, &purchase.spec, &context) {
@@ -201,8 +202,8 @@ impl Buyer {
     ) -> Result<Maker, Decline> {
         let core = &self.core;
         let floor = self.floor_for(purchase);
-        let known = core.market.book().maker(&provider).copied().filter(|maker| maker.free >= floor);
-        let mut sure = signer == provider || core.market.book().is_operator(provider, signer);
+        let known = core.book.lock().maker(&provider).copied().filter(|maker| maker.free >= floor);
+        let mut sure = signer == provider || core.book.lock().is_operator(provider, signer);
         if let (Some(maker), true) = (known, sure) {
             return Ok(maker);
         }
@@ -294,7 +295,7 @@ mod tests {
         for n in 0..1_000 {
             auction.take(of(n, 10_000 - n), BID);
         }
-        assert_eq!(auction.quotes.len(), MOST_KEPT);
+        assert_eq!(auction.quotes.len(), MAX_KEPT);
         assert_eq!(auction.quotes[0].rate, 9_001);
         assert!(!auction.take(of(5_000, 10_000), BID), "worse than all that are kept");
         assert!(auction.take(of(5_001, 1), BID));
@@ -316,13 +317,13 @@ mod tests {
     fn one_node_does_not_use_up_the_questions_to_the_chain() {
         let mut auction = Auction::new(Instant::now());
         let node = |n: u64| B256::left_padding_from(&n.to_be_bytes());
-        assert_eq!((0..1_000).filter(|_| auction.may_read(node(0), false)).count(), MOST_READ_FOR_ONE);
+        assert_eq!((0..1_000).filter(|_| auction.may_read(node(0), false)).count(), MAX_READ_FOR_ONE);
         assert!(auction.may_read(node(1), false));
         let strangers = (2..1_000).filter(|n| auction.may_read(node(*n), false)).count();
-        assert_eq!(strangers, MOST_STRANGERS - MOST_READ_FOR_ONE - 1);
+        assert_eq!(strangers, MAX_STRANGERS - MAX_READ_FOR_ONE - 1);
         let known = (1_000..2_000).filter(|n| auction.may_read(node(*n), true)).count();
-        assert_eq!(known, MOST_READ - MOST_STRANGERS, "who has an order here is still heard");
-        assert!(auction.read.len() <= MOST_READ);
+        assert_eq!(known, MAX_READ - MAX_STRANGERS, "who has an order here is still heard");
+        assert!(auction.read.len() <= MAX_READ);
     }
 
     #[test]

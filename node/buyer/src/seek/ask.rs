@@ -3,51 +3,32 @@
 use std::time::Duration;
 
 use alloy_primitives::B256;
-use futures::future::join_all;
+use sublet_base::{failpoint, phase::BuyerPhase};
 use sublet_core::{EngineError, pace::SETTLE_MARGIN};
-use sublet_infra::BidPolicy;
 use sublet_market::{Accept, DeclineCode, Quote, Rule, Signed, TradeRequest, TradeResponse, check_accept};
+use sublet_p2p::RequestError;
 use sublet_store::{DeclineReason, Purchase};
 
-use super::Buyer;
+use super::Seeker;
+use crate::mandates::note_mandate;
+
+pub use crate::hooks::Answer;
 
 /// A provider that accepts answers within milliseconds where its endpoint of the chain is near.
 pub const ASK_LIMIT: Duration = Duration::from_secs(8);
-/// Offers whose credentials are verified before there is a bid.
-const MAX_VERIFIED: usize = 32;
-/// How long that may take.
-const VERIFY_LIMIT: Duration = Duration::from_secs(5);
 
-/// What an ask came to.
-pub enum Answer {
-    Accepted(Box<Signed<Accept>>),
-    Declined { code: DeclineReason, detail: String },
+/// Why a provider's answer has not come.
+#[derive(Debug, thiserror::Error)]
+enum AskError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("no answer within {} s", ASK_LIMIT.as_secs())]
+    TimedOut,
 }
 
-impl Buyer {
-    /// Those of the best offers whose credentials are verified in time; all of them if none are required.
-    pub async fn verified(&self, policy: &BidPolicy, quotes: Vec<Quote>) -> Vec<Quote> {
-        if policy.require.is_empty() {
-            return quotes;
-        }
-        let checks = quotes.into_iter().take(MAX_VERIFIED).map(|quote| async move {
-            let lacks = tokio::time::timeout(VERIFY_LIMIT, self.vet(policy, &quote)).await;
-            matches!(lacks, Ok(Ok(None))).then_some(quote)
-        });
-        join_all(checks).await.into_iter().flatten().collect()
-    }
-
-    async fn vet(&self, policy: &BidPolicy, quote: &Quote) -> Result<Option<Answer>, EngineError> {
-        for hook in &self.hooks {
-            if let Some(no) = hook.vet(policy, quote).await? {
-                return Ok(Some(no));
-            }
-        }
-        Ok(None)
-    }
-
+impl Seeker {
     async fn proof_for(&self, node: B256) -> Result<Option<String>, EngineError> {
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             if let Some(proof) = hook.proof_for(node).await? {
                 return Ok(Some(proof));
             }
@@ -57,10 +38,10 @@ impl Buyer {
 
     /// Asks the provider of an offer to accept the bid.
     pub(super) async fn ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Answer, EngineError> {
-        if let Some(no) = self.vet(&purchase.policy, quote).await? {
+        if let Some(no) = self.candidates.vet(&purchase.policy, quote).await? {
             return Ok(no);
         }
-        for hook in &self.hooks {
+        for hook in self.hooks.iter() {
             if let Some(no) = hook.before_ask(purchase, quote).await? {
                 return Ok(no);
             }
@@ -98,12 +79,12 @@ impl Buyer {
             },
             Ok(TradeResponse::Declined(no)) => declined(DeclineReason::Said(no.code), no.detail),
             Ok(_) => declined(DeclineReason::BadAccept, "the answer was not an accept".into()),
-            Err(problem) => declined(DeclineReason::Unreachable, problem),
+            Err(problem) => declined(DeclineReason::Unreachable, problem.to_string()),
         }
     }
 
     /// Asks, and asks once more when the answer was lost: the provider gives the same one again.
-    async fn request(&self, quote: &Quote, request: TradeRequest) -> Result<TradeResponse, String> {
+    async fn request(&self, quote: &Quote, request: TradeRequest) -> Result<TradeResponse, AskError> {
         let node = quote.offer.order.node;
         let asked = async {
             match self.core.p2p.request(node, Vec::new(), request.clone()).await {
@@ -111,10 +92,7 @@ impl Buyer {
                 answer => answer,
             }
         };
-        match tokio::time::timeout(ASK_LIMIT, asked).await {
-            Ok(answer) => answer.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no answer within {} s", ASK_LIMIT.as_secs())),
-        }
+        Ok(tokio::time::timeout(ASK_LIMIT, asked).await.map_err(|_| AskError::TimedOut)??)
     }
 
     /// What is wrong with an accept, before any money depends on it.
@@ -149,5 +127,32 @@ impl Buyer {
             return Ok(Some("the accept is not signed by the offer's provider".into()));
         }
         Ok(None)
+    }
+
+    /// The ask that binds this node, unless the bid was cancelled meanwhile, or another key settles it.
+    async fn buy(&self, purchase: &Purchase, quote: &Quote) -> Result<Option<TradeRequest>, EngineError> {
+        let bid = &purchase.bid.order;
+        let id = purchase.id;
+        // What is sold on is settled together with its sale, by this node alone.
+        if bid.settler != self.core.account.key() || purchase.serves.is_some() {
+            return Ok(None);
+        }
+        let manifest = purchase.manifest.canonical_bytes().map_err(EngineError::input)?;
+        let settle_by = self.core.now().saturating_add(self.core.pace.settlement_time());
+        let offer = (&quote.offer.order, quote.digest);
+        let accept = Accept::of((bid, id), offer, quote.rate, settle_by.min(bid.valid_until));
+        let mandate = self.core.account.sign(accept).await?;
+        let mut is_given = false;
+        self.purchases.update(id, |p| {
+            if p.phase == BuyerPhase::Seeking && p.ending.is_none() {
+                note_mandate(p, mandate.clone(), &quote.offer);
+                is_given = true;
+            }
+        })?;
+        failpoint::reach(&["buyer.mandate.noted"]);
+        let bid = purchase.bid.clone();
+        let spec = purchase.spec.clone();
+        let mandate = Box::new(mandate);
+        Ok(is_given.then_some(TradeRequest::Buy { bid, spec, manifest, mandate }))
     }
 }

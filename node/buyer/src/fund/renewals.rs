@@ -1,11 +1,11 @@
 //! The top-ups that this node will send by itself. Running machines are paid before new ones are bought.
 
 use alloy_primitives::B256;
-use sublet_core::EngineError;
+use sublet_core::{EngineError, ledger::cost::price};
 use sublet_market::budget::Spending;
 use sublet_store::{ChainLease, Purchase};
 
-use super::Buyer;
+use super::Funding;
 
 /// How far ahead money is kept back for running machines, seconds: longer than any bid stands.
 const HORIZON: u64 = 900;
@@ -32,7 +32,7 @@ pub struct Shortfall {
 
 /// Base units.
 pub(super) fn cost(time: &Spending) -> u128 {
-    u128::from(time.rate).saturating_mul(time.seconds.into())
+    price(time.rate, time.seconds)
 }
 
 fn next_top_up(purchase: &Purchase, lease: &ChainLease, is_deployed: bool, now: u64) -> Option<Spending> {
@@ -57,15 +57,17 @@ fn shortfalls(renewals: Vec<Renewal>, free: u128) -> Vec<Shortfall> {
     short.collect()
 }
 
-impl Buyer {
+impl Funding {
     /// The earliest first.
     fn renewals(&self) -> Result<Vec<Renewal>, EngineError> {
-        let (store, mut all) = (&self.core.store, Vec::new());
+        let store = &self.core.store;
+        let mut all = Vec::new();
         // A job pays its renewals from its own budget.
         for purchase in store.renewable_purchases()? {
             let key = purchase.id.as_slice();
             let Some(lease) = store.get::<ChainLease>(key)? else { continue };
-            let is_deployed = self.manager.managed(purchase.id)?.is_some_and(|machine| !machine.released);
+            let is_deployed =
+                self.purchases.manager().managed(purchase.id)?.is_some_and(|machine| !machine.released);
             if let Some(time) = next_top_up(&purchase, &lease, is_deployed, self.core.now()) {
                 all.push(Renewal { lease: purchase.id, called: purchase.called(), time });
             }
@@ -75,7 +77,7 @@ impl Buyer {
     }
 
     /// The time that running machines need soon. A new bid must leave money and budget for it.
-    pub(super) fn kept_for_renewals(&self) -> Result<Vec<Spending>, EngineError> {
+    pub(crate) fn kept_for_renewals(&self) -> Result<Vec<Spending>, EngineError> {
         let soon = self.core.now().saturating_add(HORIZON);
         let due = self.renewals()?.into_iter().map(|renewal| renewal.time).filter(|time| time.from <= soon);
         let first_part = |time: Spending| {
@@ -90,8 +92,8 @@ impl Buyer {
         Ok(short.map(|one| Spending::between(one.time.rate, one.time.from, until)).collect())
     }
 
-    /// What [`Buyer::kept_for_renewals`] costs, base units.
-    pub(super) fn renewal_reserve(&self) -> Result<u128, EngineError> {
+    /// What [`Self::kept_for_renewals`] costs, base units.
+    pub(crate) fn renewal_reserve(&self) -> Result<u128, EngineError> {
         Ok(self.kept_for_renewals()?.iter().map(cost).fold(0, u128::saturating_add))
     }
 
@@ -100,7 +102,7 @@ impl Buyer {
     /// # Errors
     /// The store cannot be read.
     pub fn shortfalls(&self) -> Result<Vec<Shortfall>, EngineError> {
-        let free = self.core.market.book().maker(&self.core.account.maker()).map(|maker| maker.free);
+        let free = self.core.book.lock().maker(&self.core.account.maker()).map(|maker| maker.free);
         let Some(free) = free else { return Ok(Vec::new()) };
         Ok(shortfalls(self.renewals()?, free.saturating_sub(self.core.reserved()?)))
     }

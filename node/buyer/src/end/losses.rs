@@ -5,14 +5,10 @@ use sublet_core::{
     EngineError,
     incidents::{MACHINE_DOWN, MACHINE_INTERRUPTED, MACHINE_LOST, MIGRATION_FAILED},
 };
-use sublet_market::{
-    EndReason,
-    amount::{format_duration, format_hourly},
-    interruptible::Stage,
-};
+use sublet_market::{EndReason, interruptible::Stage};
 use sublet_store::{ChainLease, Incident, LeaseEnd, Purchase};
 
-use super::Buyer;
+use super::Endings;
 
 const RAN_OUT: &str = "its funds ran out before this node could renew them";
 
@@ -43,17 +39,18 @@ fn loss(purchase: &Purchase, end: &LeaseEnd, is_deployed: bool) -> Option<(&'sta
     })
 }
 
-impl Buyer {
+impl Endings {
     /// Closes a lease whose funds ran out unintentionally, so that its disk can be rented again before the hold period is over.
     pub fn close_run_out(&self, purchase: &Purchase) -> Result<(), EngineError> {
-        let (id, what) = (purchase.id, format!("{}: {RAN_OUT}", purchase.called()));
+        let id = purchase.id;
+        let what = format!("{}: {RAN_OUT}", purchase.called());
         self.core.raise(MACHINE_LOST, id, what, format!("sublet lease show {id}"))?;
         self.release(id)
     }
 
     /// Stores the notice that counted when an interruptible lease was closed. The node may have been off since before it.
-    pub(super) async fn note_last_notice(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
+    pub(crate) async fn note_last_notice(&self, id: B256) -> Result<(), EngineError> {
+        let purchase = self.purchases.get(id)?;
         let end = self.core.store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end);
         let end = end.filter(|end| end.reason == EndReason::Closed && purchase.ending.is_none());
         let Some((end, notice)) = end.zip(purchase.notice()) else { return Ok(()) };
@@ -65,38 +62,23 @@ impl Buyer {
                 return Ok(());
             }
         };
-        self.update(id, |p| p.notice_ends = Stage::of(given_at, notice, end.at).end())
+        self.purchases.update(id, |p| p.notice_ends = Stage::of(given_at, notice, end.at).end())
     }
 
     /// Raises an incident for a lease that has ended, unless its owner ordered or expected that.
-    pub(super) fn report_loss(&self, id: B256) -> Result<(), EngineError> {
-        let (store, purchase) = (&self.core.store, self.purchase_of(id)?);
+    pub(crate) fn report_loss(&self, id: B256) -> Result<(), EngineError> {
+        let store = &self.core.store;
+        let purchase = self.purchases.get(id)?;
         let Some(end) = store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end) else {
             return Ok(());
         };
-        let is_deployed = self.manager.managed(id)?.is_some();
+        let is_deployed = self.purchases.manager().managed(id)?.is_some();
         if let Some((kind, cause)) = loss(&purchase, &end, is_deployed) {
             let what = format!("{}: {cause}", purchase.called());
             self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;
         }
         // Its advice was for the time of the notice.
         Ok(store.archive::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?)
-    }
-
-    /// Adds to the incident of a lost lease that another machine takes its place, so that its owner rents no second one.
-    pub(super) fn report_replacement(&self, id: B256, new: &Purchase) -> Result<(), EngineError> {
-        let (time, rate) = (format_duration(new.bid.order.duration.into()), new.bid.order.max_rate);
-        let price = match new.policy.reservation {
-            Some(_) => "from its reservation".to_owned(),
-            None => format!("at up to {}", format_hourly(rate)),
-        };
-        for kind in [MACHINE_DOWN, MACHINE_LOST] {
-            self.core.store.update::<Incident>(&Incident::key_of(kind, &id.to_string()), |incident| {
-                incident.what +=
-                    &format!("; this node has bid for a replacement with an empty disk, for {time} {price}");
-            })?;
-        }
-        Ok(())
     }
 }
 

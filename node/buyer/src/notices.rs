@@ -1,8 +1,10 @@
 //! Takes a provider's notices: of maintenance, during which the machine is not given up, and of an isolation.
 
+use std::sync::Arc;
+
 use alloy_primitives::B256;
 use ring::signature::{ED25519, UnparsedPublicKey};
-use sublet_core::EngineError;
+use sublet_core::{Core, EngineError};
 use sublet_market::{
     inquiry::Reply,
     maintenance::{MAX_MAINTENANCE_SECONDS, MaintenanceNotice},
@@ -10,9 +12,31 @@ use sublet_market::{
 };
 use sublet_store::Promise;
 
-use super::Buyer;
+use crate::{hooks::Hooks, machines::Machines, purchases::Purchases};
 
-impl Buyer {
+/// Handles what providers announce about machines.
+pub struct Notices {
+    core: Arc<Core>,
+    hooks: Hooks,
+    purchases: Arc<Purchases>,
+    machines: Arc<Machines>,
+}
+
+impl Notices {
+    pub(crate) fn new(
+        core: &Arc<Core>,
+        hooks: &Hooks,
+        purchases: &Arc<Purchases>,
+        machines: &Arc<Machines>,
+    ) -> Self {
+        Self {
+            core: core.clone(),
+            hooks: hooks.clone(),
+            purchases: purchases.clone(),
+            machines: machines.clone(),
+        }
+    }
+
     /// Tells the services that a provider will stop a machine.
     pub fn pass_on_notice(&self, lease: B256) {
         if let Err(error) = self.hooks.iter().try_for_each(|hook| hook.on_notice(lease)) {
@@ -22,7 +46,7 @@ impl Buyer {
 
     /// Answers the peer `node`, which says whether the machine of a lease is isolated.
     pub fn take_isolation(&self, node: B256, lease: B256, isolated: bool) -> Reply {
-        let Some((purchase, _)) = self.running(lease).ok().filter(|(_, its)| *its == node) else {
+        let Some((purchase, _)) = self.purchases.running(lease).ok().filter(|(_, its)| *its == node) else {
             return Reply::Refused("this node has leased no such machine from you".to_owned());
         };
         if purchase.isolated == isolated {
@@ -40,11 +64,9 @@ impl Buyer {
     /// `sold` is the lease under which this node has resold the machine: its buyer is told in turn.
     fn note_isolation(&self, lease: B256, sold: Option<B256>, isolated: bool) -> Result<(), EngineError> {
         if let Some(sold) = sold {
-            self.core
-                .store
-                .update::<Promise>(sold.as_slice(), |promise| promise.ports.set_isolated(isolated))?;
+            self.core.store.update::<Promise>(sold.as_slice(), |it| it.ports.set_isolated(isolated))?;
         }
-        self.update(lease, |purchase| purchase.isolated = isolated)
+        self.purchases.update(lease, |purchase| purchase.isolated = isolated)
     }
 
     /// Answers the notice that the peer `node` has sent.
@@ -54,7 +76,7 @@ impl Buyer {
         let is_signed =
             UnparsedPublicKey::new(&ED25519, node).verify(&signed, notice.signature.as_slice()).is_ok();
         let Some((purchase, _)) =
-            self.running(notice.lease).ok().filter(|(_, its)| is_signed && *its == node)
+            self.purchases.running(notice.lease).ok().filter(|(_, its)| is_signed && *its == node)
         else {
             return no("this node has leased no such machine from you");
         };
@@ -65,8 +87,13 @@ impl Buyer {
         if self.machines.warning(notice.lease).is_some() {
             return no("the machine is down already");
         }
-        let (allowed, now, mut taken) = (stated.min(MAX_MAINTENANCE_SECONDS), self.core.now(), false);
-        match self.update(notice.lease, |p| taken = p.maintenance.announce(notice.until, allowed, now)) {
+        let allowed = stated.min(MAX_MAINTENANCE_SECONDS);
+        let now = self.core.now();
+        let mut taken = false;
+        match self
+            .purchases
+            .update(notice.lease, |p| taken = p.maintenance.announce(notice.until, allowed, now))
+        {
             Ok(()) if taken => Reply::Noted,
             Ok(()) => no("the machine has had its maintenance within the last day"),
             Err(error) => {

@@ -2,6 +2,7 @@
 //! led to what only this node can reach.
 
 use std::{
+    io,
     net::{IpAddr, SocketAddr},
     time::Duration,
 };
@@ -10,8 +11,9 @@ use alloy_primitives::B256;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use sublet_base::reach::Reach;
 use sublet_market::Access;
+use tokio::{net::lookup_host, time::timeout};
 
-use super::Buyer;
+use super::Connections;
 
 /// How long a name may take to be found.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
@@ -34,33 +36,47 @@ fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     })
 }
 
-impl Buyer {
-    /// The address of a machine whose provider is so near, or why this node does not connect there.
-    pub(super) async fn place_of(&self, access: &Access, provider: Reach) -> Result<SocketAddr, String> {
-        let host = access.host.as_str();
-        let found = tokio::time::timeout(LOOKUP_LIMIT, tokio::net::lookup_host((host, access.port))).await;
-        let found = found.map_err(|_| format!("cannot find {host} within {} s", LOOKUP_LIMIT.as_secs()))?;
-        let found: Vec<SocketAddr> = found.map_err(|error| format!("cannot find {host}: {error}"))?.collect();
-        if let Some(place) = found.iter().find(|place| may_be_at(place.ip(), provider)) {
-            return Ok(*place);
-        }
-        let ips = found.iter().map(|place| place.ip().to_string()).collect::<Vec<_>>().join(", ");
-        Err(format!(
-            "the provider says that the machine is at {host} ({ips}), where this node does not connect to for a provider \
-             from elsewhere: allow it with buyer.private_machines = true if the machine is in a network of yours"
-        ))
-    }
+/// Why this node does not connect to a machine's host.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PlaceError {
+    #[error("cannot find {host} within {} s", LOOKUP_LIMIT.as_secs())]
+    LookupTimedOut { host: String },
+    #[error("cannot find {host}: {error}")]
+    LookupFailed { host: String, error: io::Error },
+    #[error(
+        "the provider says that the machine is at {host} ({ips}), where this node does not connect to for a provider \
+         from elsewhere: allow it with buyer.private_machines = true if the machine is in a network of yours"
+    )]
+    Forbidden { host: String, ips: String },
+}
 
+/// The address of a machine whose provider is so near.
+pub(crate) async fn place_of(access: &Access, provider: Reach) -> Result<SocketAddr, PlaceError> {
+    let host = access.host.clone();
+    let found = timeout(LOOKUP_LIMIT, lookup_host((access.host.as_str(), access.port))).await;
+    let found: Vec<SocketAddr> = match found {
+        Ok(Ok(found)) => found.collect(),
+        Ok(Err(error)) => return Err(PlaceError::LookupFailed { host, error }),
+        Err(_) => return Err(PlaceError::LookupTimedOut { host }),
+    };
+    if let Some(place) = found.iter().find(|place| may_be_at(place.ip(), provider)) {
+        return Ok(*place);
+    }
+    let ips = found.iter().map(|place| place.ip().to_string()).collect::<Vec<_>>().join(", ");
+    Err(PlaceError::Forbidden { host, ips })
+}
+
+impl Connections {
     /// Whether another peer than `node`, at least so far away, has a connection with this node: then what does not answer
     /// is not kept from it by its own network. That the chain goes on is looked at apart.
-    pub(super) async fn hears_others(&self, node: B256, far: Reach) -> bool {
+    pub(crate) async fn hears_others(&self, node: B256, far: Reach) -> bool {
         let Ok(status) = self.core.p2p.status().await else { return false };
         let others = status.peers.iter().filter(|peer| peer.node != Some(node));
         others.filter_map(|peer| ip_of(&peer.address)).any(|ip| Reach::of(ip) >= far)
     }
 
     /// How near the node of a provider is.
-    pub(super) async fn reach_of(&self, node: B256) -> Reach {
+    pub(crate) async fn reach_of(&self, node: B256) -> Reach {
         let furthest = if self.private_machines { Reach::Host } else { Reach::Everywhere };
         let Ok(status) = self.core.p2p.status().await else { return furthest };
         let peer = status.peers.iter().find(|peer| peer.node == Some(node));
