@@ -30,6 +30,7 @@ pub mod bill;
               (`limits`, `makers`) has the lint"
 )]
 pub mod book;
+pub mod bounds;
 pub mod budget;
 pub mod call;
 pub mod codec;
@@ -37,7 +38,6 @@ pub mod eip712;
 pub mod event;
 pub mod fit;
 pub mod function;
-pub mod given;
 pub mod grant;
 pub mod host;
 pub mod inquiry;
@@ -86,12 +86,14 @@ pub use access::Access;
 pub use book::{
     Best, BidEntry, Book, BookLimits, Counters, Explanation, Ignored, Inserted, Known, NearestMiss, Quote,
 };
+/// The released name of [`bounds`].
+pub use bounds as given;
+pub use bounds::{Given, OutOfBounds, ValueBounds};
 pub use call::{MarketCall, SignedCall};
 pub use codec::CodecError;
 pub use eip712::Domain;
 pub use event::{LoggedEvent, MarketEvent};
 pub use fit::{AcceptError, check_accept, first_miss, misses};
-pub use given::{Given, OutOfBounds};
 pub use grant::{GrantedAction, Login, Roles, Voucher};
 pub use host::is_host;
 pub use lease::{EndReason, LeaseState};

@@ -1,7 +1,7 @@
 //! The manifest: what the buyer's machine is to be. Private between the two nodes of a trade; the bid carries
 //! only its hash.
 
-mod given;
+mod environment;
 mod image;
 mod machine_spec;
 
@@ -9,7 +9,7 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    given::{Environment, Files, MachineFile, check_environment, check_files},
+    environment::{Environment, Files, MachineFile, check_environment, check_files},
     image::{ANY_IMAGE, check_image, image_id, image_trait, is_own, split_image},
     machine_spec::MachineSpec,
 };

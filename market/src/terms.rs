@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Offer, Resources, Traits,
-    given::{self, OutOfBounds},
+    bounds::{self, OutOfBounds},
     manifest::{Environment, Files},
     storage::is_storage,
     text_number,
@@ -58,8 +58,8 @@ impl Resources {
     /// # Errors
     /// It has no processor or no memory.
     pub fn check_unit(&self) -> Result<(), OutOfBounds> {
-        given::VCPUS.check(self.vcpus)?;
-        given::MEMORY.check(self.memory_mib)
+        bounds::VCPUS.check(self.vcpus)?;
+        bounds::MEMORY.check(self.memory_mib)
     }
 }
 
@@ -72,12 +72,12 @@ impl OfferTerms {
         if !is_storage(&self.unit, &self.traits) {
             self.unit.check_unit()?;
         }
-        given::UNITS.check(self.units)?;
-        given::RATE.check(self.price_per_second)?;
-        given::BOND.check(self.bond_seconds)?;
-        given::LEASE.check(self.min_duration)?;
-        given::LEASE.check(self.max_duration)?;
-        given::ACTIVATION.check(self.activate_within)
+        bounds::UNITS.check(self.units)?;
+        bounds::RATE.check(self.price_per_second)?;
+        bounds::BOND.check(self.bond_seconds)?;
+        bounds::LEASE.check(self.min_duration)?;
+        bounds::LEASE.check(self.max_duration)?;
+        bounds::ACTIVATION.check(self.activate_within)
     }
 
     /// The offer to sign, as one version.
@@ -232,11 +232,11 @@ impl TradeTerms {
         if !is_storage(&self.unit, &self.traits) {
             self.unit.check_unit()?;
         }
-        given::UNITS.check(self.units)?;
-        given::RATE.check(self.max_rate)?;
-        given::LEASE.check(self.duration)?;
-        given::ACTIVATION.check(self.max_activate_within)?;
-        given::BID_LIFE.check(self.valid_for)
+        bounds::UNITS.check(self.units)?;
+        bounds::RATE.check(self.max_rate)?;
+        bounds::LEASE.check(self.duration)?;
+        bounds::ACTIVATION.check(self.max_activate_within)?;
+        bounds::BID_LIFE.check(self.valid_for)
     }
 }
 

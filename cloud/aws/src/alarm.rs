@@ -2,7 +2,6 @@
 
 use std::{
     error::Error,
-    iter::successors,
     time::{Duration, SystemTime},
 };
 
@@ -13,6 +12,7 @@ use aws_sdk_cloudwatch::{
     primitives::DateTime,
     types::{Metric, MetricAlarm, MetricDataQuery, MetricStat, ScanBy, Statistic},
 };
+use sublet_aws_settings::SdkError;
 
 use crate::{Access, Limits, sdk_config};
 
@@ -26,31 +26,28 @@ const ID: &str = "alarm";
 /// The newest value of what an alarm of an account looks at, by its own statistic and period; `None` while there is none.
 ///
 /// # Errors
-/// In words: no credentials, no answer, no such alarm.
-pub async fn alarm_value(access: &Access, alarm: &str) -> Result<Option<f64>, String> {
+/// No credentials, no response, or no such alarm.
+pub async fn alarm_value(access: &Access, alarm: &str) -> Result<Option<f64>, SdkError> {
     let limits = Limits { connect: LIMIT, attempt: LIMIT, operation: LIMIT, attempts: 1, max_backoff: LIMIT };
     let client = Client::new(&sdk_config(access, &limits).await);
-    let found =
-        client.describe_alarms().alarm_names(alarm).send().await.map_err(|error| cloudwatch_error(&error))?;
+    let found = client.describe_alarms().alarm_names(alarm).send().await.map_err(cloudwatch_error)?;
     let definition = found
         .metric_alarms()
         .first()
-        .ok_or_else(|| format!("there is no alarm {alarm:?} in {}", access.region))?;
+        .ok_or_else(|| SdkError::NoAlarm { alarm: alarm.to_owned(), region: access.region.clone() })?;
     let request = question(definition, DateTime::from(SystemTime::now()).secs())?;
-    let answer = request.send_with(&client).await.map_err(|error| cloudwatch_error(&error))?;
+    let answer = request.send_with(&client).await.map_err(cloudwatch_error)?;
     Ok(answer.metric_data_results().iter().find_map(|result| result.values().first().copied()))
 }
 
 /// CloudWatch's code and message, or else the root cause. The SDK's own text says only "service error".
-pub fn cloudwatch_error(error: &(impl ProvideErrorMetadata + Error + 'static)) -> String {
-    match error.code() {
-        Some(code) => format!("{code}: {}", error.message().unwrap_or_default()),
-        None => successors(error.source(), |cause| (*cause).source()).last().unwrap_or(error).to_string(),
-    }
+pub fn cloudwatch_error(error: impl ProvideErrorMetadata + Error + Send + Sync + 'static) -> SdkError {
+    let Some(code) = error.code() else { return SdkError::Unreachable(error.into()) };
+    SdkError::Refused { code: code.to_owned(), message: error.message().unwrap_or_default().to_owned() }
 }
 
 /// Asks for what the alarm is defined by, the newest value first.
-fn question(alarm: &MetricAlarm, now: i64) -> Result<GetMetricDataInputBuilder, String> {
+fn question(alarm: &MetricAlarm, now: i64) -> Result<GetMetricDataInputBuilder, SdkError> {
     let period = alarm.period().unwrap_or(60).max(1);
     let mut queries = alarm.metrics().to_vec();
     if queries.is_empty() {
@@ -58,7 +55,7 @@ fn question(alarm: &MetricAlarm, now: i64) -> Result<GetMetricDataInputBuilder, 
             .statistic()
             .map(Statistic::as_str)
             .or(alarm.extended_statistic())
-            .ok_or("the alarm has no statistic")?;
+            .ok_or(SdkError::NoStatistic)?;
         let metric = Metric::builder()
             .set_namespace(alarm.namespace.clone())
             .set_metric_name(alarm.metric_name.clone())

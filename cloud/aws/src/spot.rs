@@ -4,7 +4,7 @@
 
 use async_trait::async_trait;
 use aws_config::imds::{Client, client::error::ImdsError};
-use sublet_aws_settings::SpotNotices;
+use sublet_aws_settings::{SdkError, SpotNotices};
 
 /// Not found until there is a notice.
 const NOTICE: &str = "/latest/meta-data/spot/instance-action";
@@ -18,9 +18,9 @@ impl OwnInstance {
     ///
     /// # Errors
     /// `url` is none.
-    pub fn new(url: Option<&str>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-        let builder = url.into_iter().try_fold(Client::builder(), |builder, url| builder.endpoint(url))?;
-        Ok(Self(builder.build()))
+    pub fn new(url: Option<&str>) -> Result<Self, SdkError> {
+        let builder = url.into_iter().try_fold(Client::builder(), |builder, url| builder.endpoint(url));
+        Ok(Self(builder.map_err(SdkError::Metadata)?.build()))
     }
 
     /// Whether AWS is about to end, stop or hibernate it.
@@ -38,7 +38,7 @@ impl OwnInstance {
 
 #[async_trait]
 impl SpotNotices for OwnInstance {
-    async fn has_notice(&self) -> Result<bool, String> {
-        Self::has_notice(self).await.map_err(|error| error.to_string())
+    async fn has_notice(&self) -> Result<bool, SdkError> {
+        Self::has_notice(self).await.map_err(|error| SdkError::Metadata(error.into()))
     }
 }

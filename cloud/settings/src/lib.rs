@@ -28,5 +28,5 @@ pub use config::{AwsConfig, AwsImage, LaunchTemplate, Place, Ready};
 pub use iam::{ALLOCATED_BY, IamPolicy, READY};
 pub use kms::{KmsAccess, KmsError, RemoteKey};
 pub use leftover::{Leftover, LeftoverKind};
-pub use sdk::{Account, NoSdk, Sdk, SpotNotices};
+pub use sdk::{Account, NoSdk, Sdk, SdkError, SpotNotices};
 pub use selling::{Costs, Dollars, Estimate, Listing, Policy, Selling, Source, Surcharges, Tariff};

@@ -1,6 +1,6 @@
 //! Everything for which a node calls AWS.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, error::Error, iter::successors, sync::Arc};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
@@ -10,6 +10,44 @@ use crate::{Access, AwsConfig, Estimate, KmsAccess, KmsError, Leftover, RemoteKe
 
 const MISSING: &str = "this program was built without AWS";
 const REMEDY: &str = "install a released package, or build `sublet` with its default features";
+
+/// Why a request to CloudWatch or to the instance's metadata service has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SdkError {
+    /// The program does not link the SDK.
+    #[error("{MISSING}: {REMEDY}")]
+    NotLinked,
+    /// CloudWatch has responded with an error.
+    #[error("{code}: {message}")]
+    Refused {
+        /// CloudWatch's error code.
+        code: String,
+        /// CloudWatch's explanation.
+        message: String,
+    },
+    /// CloudWatch has not responded. The message is the root cause, because the SDK's own text is too general.
+    #[error("{}", root_cause(.0.as_ref()))]
+    Unreachable(Box<dyn Error + Send + Sync>),
+    /// The account has no such alarm.
+    #[error("there is no alarm {alarm:?} in {region}")]
+    NoAlarm {
+        /// The alarm's name.
+        alarm: String,
+        /// The region that was asked.
+        region: String,
+    },
+    /// The alarm is defined by neither a statistic nor a formula.
+    #[error("the alarm has no statistic")]
+    NoStatistic,
+    /// The metadata service has an invalid URL, or does not respond.
+    #[error("{0}")]
+    Metadata(Box<dyn Error + Send + Sync>),
+}
+
+fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    successors(error.source(), |cause| (*cause).source()).last().unwrap_or(error)
+}
 
 /// The SDK's services. A method that a program does not implement fails with the advice to build it with AWS.
 #[async_trait]
@@ -31,16 +69,16 @@ pub trait Sdk: Send + Sync {
     ///
     /// # Errors
     /// No credentials, no answer, or no such alarm.
-    async fn alarm_value(&self, _access: &Access, _alarm: &str) -> Result<Option<f64>, String> {
-        Err(format!("{MISSING}: {REMEDY}"))
+    async fn alarm_value(&self, _access: &Access, _alarm: &str) -> Result<Option<f64>, SdkError> {
+        Err(SdkError::NotLinked)
     }
 
     /// The metadata service of the instance that this program runs on, at its standard address or at a URL. It is not asked yet.
     ///
     /// # Errors
     /// The URL is not valid.
-    fn spot_notices(&self, _url: Option<&str>) -> Result<Box<dyn SpotNotices>, String> {
-        Err(format!("{MISSING}: {REMEDY}"))
+    fn spot_notices(&self, _url: Option<&str>) -> Result<Box<dyn SpotNotices>, SdkError> {
+        Err(SdkError::NotLinked)
     }
 
     /// Opens a key in KMS by its alias, id or ARN.
@@ -92,7 +130,7 @@ pub trait SpotNotices: Send + Sync {
     ///
     /// # Errors
     /// The metadata service does not answer, as on every host that is not an instance.
-    async fn has_notice(&self) -> Result<bool, String>;
+    async fn has_notice(&self) -> Result<bool, SdkError>;
 }
 
 #[cfg(test)]
@@ -105,8 +143,8 @@ mod tests {
         let owner = Owner { node: B256::ZERO, market: B256::ZERO };
         for said in [
             NoSdk.account(&config, owner, false).err().unwrap().to_string(),
-            NoSdk.alarm_value(&Access::default(), "load").await.unwrap_err(),
-            NoSdk.spot_notices(None).err().unwrap(),
+            NoSdk.alarm_value(&Access::default(), "load").await.unwrap_err().to_string(),
+            NoSdk.spot_notices(None).err().unwrap().to_string(),
             NoSdk.kms_key("alias/wallet", &KmsAccess::default()).await.unwrap_err().to_string(),
         ] {
             assert!(said.contains("built without AWS") && said.contains("default features"), "{said}");

@@ -13,6 +13,6 @@ pub(crate) struct CloudWatch {
 #[async_trait::async_trait]
 impl Alarms for CloudWatch {
     async fn value(&self, region: &str, alarm: &str) -> Result<Option<f64>, String> {
-        self.sdk.alarm_value(&self.config.access(region), alarm).await
+        self.sdk.alarm_value(&self.config.access(region), alarm).await.map_err(|error| error.to_string())
     }
 }

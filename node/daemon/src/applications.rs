@@ -3,8 +3,6 @@
 mod effects;
 mod keys;
 
-use std::collections::HashMap;
-
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -200,12 +198,4 @@ pub fn carry_out(
 fn by_governance(application: &Application, data: Vec<u8>) -> InfraOrder {
     let (application, part) = (Some(application.address), InfraPart::Governance);
     InfraOrder { application, part, data: data.into(), stake: 0 }
-}
-
-/// The proposals of an application by their ids.
-pub(crate) async fn proposals_by_id(
-    application: &Application,
-) -> Result<HashMap<String, Proposal>, ChainError> {
-    let all = application.proposals().await?;
-    Ok(all.into_iter().map(|one| (shown_id(one.id), one)).collect())
 }

@@ -63,6 +63,11 @@ pub fn condition(
     Condition { kind, subject, severity, what: what.into(), remedy: remedy.into(), incident_at: None }
 }
 
+/// A warning without a subject, if there is something to report.
+fn warning(kind: &str, what: Option<impl Into<String>>, remedy: impl Into<String>) -> Option<Condition> {
+    Some(condition(Severity::Warning, (kind, ""), what?, remedy))
+}
+
 /// An incident, as a condition that stays until it is acknowledged.
 pub fn of_incident(Incident { kind, subject, at, what, remedy }: Incident) -> Condition {
     Condition { kind, subject, severity: Severity::Warning, what, remedy, incident_at: Some(at) }
@@ -79,27 +84,13 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     if let Some(section) = &state.config.orchestrator {
         all.extend(application_host::of_application_host(&state.services.applications, section.application));
     }
-    all.extend(state.services.uptime.validator_trouble().map(|what| {
-        condition(
-            Severity::Warning,
-            ("validator_trouble", ""),
-            what,
-            "see docs/trust/uptime.md, \"Being a validator\"",
-        )
-    }));
-    all.extend(state.services.uptime.promise_trouble().map(|what| {
-        let remedy = "wait, or raise provider.min_buyer_points; leases without a promise still sell";
-        condition(Severity::Warning, ("promises_paused", ""), what, remedy)
-    }));
-    all.extend(state.services.uptime.deposit_trouble().map(|why| {
-        let what = format!("no uptime promise is checked: {why}");
-        condition(
-            Severity::Warning,
-            ("uptime_unchecked", ""),
-            what,
-            "add tokens or gas: sublet wallet balance",
-        )
-    }));
+    let remedy = "see docs/trust/uptime.md, \"Being a validator\"";
+    all.extend(warning("validator_trouble", state.services.uptime.validator_trouble(), remedy));
+    let remedy = "wait, or raise provider.min_buyer_points; leases without a promise still sell";
+    all.extend(warning("promises_paused", state.services.uptime.promise_trouble(), remedy));
+    let what =
+        state.services.uptime.deposit_trouble().map(|why| format!("no uptime promise is checked: {why}"));
+    all.extend(warning("uptime_unchecked", what, "add tokens or gas: sublet wallet balance"));
     if state.provider.as_ref().map(|provider| provider.is_draining()).transpose()? == Some(true) {
         let what = "this host is drained, and sells nothing";
         all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
@@ -129,10 +120,9 @@ fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
     let down = down.map(|stall| condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
     let behind = chain.blocks_behind().map(|blocks| {
         let effect = if state.provider.is_some() { "declines bids" } else { "sees its leases late" };
-        let what =
-            format!("the node is {blocks} block(s) behind the chain, and {effect} until it has read them");
-        condition(Severity::Warning, ("catching_up", ""), what, "wait, or check the endpoint: sublet doctor")
+        format!("the node is {blocks} block(s) behind the chain, and {effect} until it has read them")
     });
+    let behind = warning("catching_up", behind, "wait, or check the endpoint: sublet doctor");
     let cut = chain.cut_history().map(|since| {
         let what = format!("a list of grants, members or proposals reaches back to block {since} only");
         condition(
@@ -394,46 +384,44 @@ fn of_volume(VolumeStatus { volume, phase, .. }: &VolumeStatus, now: u64) -> Opt
         }
         (None, _) => return None,
     };
-    Some(condition(
+    let verb = if volume.check_problem.is_some() { "check" } else { "show" };
+    Some(about_volume(name, severity, kind, &what, &format!("{verb} {name}")))
+}
+
+/// The remedy is `sublet volume` with these `arguments`.
+fn about_volume(name: &str, severity: Severity, kind: &str, what: &str, arguments: &str) -> Condition {
+    condition(
         severity,
         (kind, name),
         format!("the volume {name}: {what}"),
-        format!("sublet volume {} {name}", if volume.check_problem.is_some() { "check" } else { "show" }),
-    ))
+        format!("sublet volume {arguments}"),
+    )
 }
 
 fn of_storage(VolumeStatus { volume, copies, .. }: &VolumeStatus, now: u64) -> Vec<Condition> {
     let Some(plan) = volume.plan() else { return Vec::new() };
-    let (name, mut all) = (&volume.name, Vec::new());
-    let mut add = |severity, kind, what: String, verb: &str, flag: &str| {
-        all.push(condition(
-            severity,
-            (kind, name),
-            format!("the volume {name}: {what}"),
-            format!("sublet volume {verb} {name}{flag}"),
-        ));
-    };
+    let name = &volume.name;
+    let show = |severity, kind, what: &str| about_volume(name, severity, kind, what, &format!("show {name}"));
+    let mut all = Vec::new();
     let good = copies.iter().filter(|it| it.is_current() && it.leaving.is_none()).count();
     let count = format!("{good} of its {} copies are current and can stay", plan.copies);
     let fault =
         copies.iter().find_map(|it| it.record.error.as_deref().or(it.leaving.filter(|_| it.record.has_lost)));
     match volume.storage.problem.as_deref().or(fault) {
-        Some(why) => add(Severity::Warning, "copies_short", format!("{count}; {why}"), "show", ""),
-        None if good < plan.copies.into() => add(Severity::Note, "copies_changing", count, "show", ""),
+        Some(why) => all.push(show(Severity::Warning, "copies_short", &format!("{count}; {why}"))),
+        None if good < plan.copies.into() => all.push(show(Severity::Note, "copies_changing", &count)),
         None => {}
     }
     let paid_until = copies.iter().filter(|it| it.record.serial > 0).filter_map(|it| it.paid_until).min();
     if let Some(until) = paid_until.filter(|until| *until < now + u64::from(plan.prepay) * 2 / 5) {
         let what = format!("a copy was not renewed, and is DELETED at {}", time(until));
-        add(Severity::Problem, "storage_ends_soon", what, "show", "");
+        all.push(show(Severity::Problem, "storage_ends_soon", &what));
     }
     let percent = volume.storage.used.saturating_mul(100) / (u64::from(plan.gib.max(1)) << 30);
     if percent >= 80 {
-        let (what, flag) = (
-            format!("its storage is {percent} % full, and backups stop at 90 %"),
-            format!(" --size {}GiB", plan.gib * 2),
-        );
-        add(Severity::Warning, "storage_nearly_full", what, "set", &flag);
+        let what = format!("its storage is {percent} % full, and backups stop at 90 %");
+        let grow = format!("set {name} --size {}GiB", plan.gib * 2);
+        all.push(about_volume(name, Severity::Warning, "storage_nearly_full", &what, &grow));
     }
     all
 }

@@ -34,7 +34,7 @@ pub(crate) fn settings(
     outside: Arc<dyn Outside>,
 ) -> Result<ConfidentialSettings, NodeError> {
     let section = &config.confidential;
-    let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    let hypervisor = config.hypervisor();
     if chain_id != DEVELOPMENT_CHAIN_ID {
         if section.trust_emulated {
             return Err(NodeError::Emulated { key: "confidential.trust_emulated", chain_id });
@@ -48,7 +48,7 @@ pub(crate) fn settings(
 
 pub(crate) fn outside(config: &Config) -> Arc<dyn Outside> {
     let section = &config.confidential;
-    let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    let hypervisor = config.hypervisor();
     let images_dir = section.images_dir.as_ref().or(hypervisor.map(|host| &host.images_dir));
     Arc::new(Host {
         hypervisor: hypervisor.cloned(),

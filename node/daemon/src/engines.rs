@@ -88,7 +88,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
         let chain = chain.clone();
         move || chain.now()
     }));
-    let peers = p2p_config(home, config, &chain, Arc::clone(&shared))?;
+    let peers = config.p2p.settings(home, chain.domain(), Arc::clone(&shared))?;
     let (p2p, inbound) = join(peers).await?;
     let core =
         Core::new(Ports { chain, p2p, store, ssh, restic }, shared, (wallet, config.wallet.maker), counters);
@@ -138,7 +138,11 @@ fn assemble(
         required,
     );
     let selling = backend.zip(section).map(|(backend, section)| {
-        (backend, config.selling(section, home), section.overflow.as_ref().and_then(OverflowConfig::settings))
+        (
+            backend,
+            section.settings(&config.market, &config.price_feed, home),
+            section.overflow.as_ref().and_then(OverflowConfig::settings),
+        )
     });
     let routes = section.and_then(|section| section.ingress.as_ref()?.routes(domains));
     let gasless = config.gasless.settings(&config.chain);
@@ -146,7 +150,7 @@ fn assemble(
         &core,
         home,
         credentials,
-        (&config.buying(), gasless, confidential),
+        (&config.buyer.settings(&config.market), gasless, confidential),
         selling,
         routes,
         stop,
@@ -219,10 +223,8 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
     }
-    let hypervisor = config.provider.as_ref().and_then(|section| section.hypervisor.as_ref());
-    if let Some(host) =
-        services.confidential.host.as_ref().filter(|_| hypervisor.is_some_and(|it| it.confidential.is_on()))
-    {
+    let is_confidential = config.hypervisor().is_some_and(|it| it.confidential.is_on());
+    if let Some(host) = services.confidential.host.as_ref().filter(|_| is_confidential) {
         tasks.spawn(Arc::clone(host).run(stop.clone()));
     }
     tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
@@ -257,32 +259,6 @@ fn orchestrating(section: &OrchestratorConfig, config: &Config) -> OrchestratorS
         traits: section.traits.clone(),
         capacity: is_elsewhere.then_some(section.capacity),
     }
-}
-
-fn p2p_config(
-    home: &Home,
-    config: &Config,
-    chain: &Chain,
-    orders: Arc<SharedBook>,
-) -> Result<P2pConfig, NodeError> {
-    Ok(P2pConfig {
-        listen: config.p2p.listen.clone(),
-        external: config.p2p.announce.clone(),
-        bootstrap: config.p2p.bootstrap.clone(),
-        mdns: config.p2p.mdns,
-        discover: config.p2p.discover,
-        shards: config.p2p.followed(),
-        max_connections: config.p2p.max_connections,
-        trade_requests_per_second: config.p2p.trade_requests_per_second,
-        sync_requests_per_second: config.p2p.sync_requests_per_second,
-        sync_interval: config.p2p.sync_interval,
-        peer_store: Some(home.peers()),
-        stored_peers: config.p2p.stored_peers,
-        routers: config.p2p.relay.settings(config.p2p.upnp),
-        max_peers_per_address: config.p2p.max_peers_per_address,
-        orders,
-        ..P2pConfig::new(home.node_identity()?, chain.domain())
-    })
 }
 
 fn watch_config(home: &Home, config: &Config, chain_id: u64) -> WatchConfig {

@@ -2,83 +2,81 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use axum::Router;
+use sublet_base::home::Home;
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     config::Config,
     error::NodeError,
-    http::{self as api, Doors, listener, visitors::Visitors, waiting::Memory},
-    metrics::{self, Metrics, disk::Places},
+    http::{self as api, ApiListeners, Routes, listener, visitors::Visitors, waiting::Memory},
+    metrics::{self, Metrics},
     state::ApiState,
 };
 
-/// Where others ask over HTTP.
+/// The listeners of the API and of the metrics.
 pub(crate) struct Listeners {
-    api: Doors,
+    api: ApiListeners,
     metrics: Option<Arc<TcpListener>>,
+    /// The host names that clients may use.
+    hosts: Vec<String>,
+    home: Home,
 }
 
 impl Listeners {
-    pub(crate) async fn bind(config: &Config) -> Result<Self, NodeError> {
-        let api = Doors::open(&config.api).await?;
+    pub(crate) async fn bind(config: &Config, home: &Home) -> Result<Self, NodeError> {
+        let api = ApiListeners::open(&config.api).await?;
         let metrics = match &config.metrics {
             Some(section) => Some(Arc::new(metrics::http::bind(section.listen).await?)),
             None => None,
         };
-        Ok(Self { api, metrics })
+        let hosts = config.metrics.as_ref().map_or_else(Vec::new, |section| section.hosts.clone());
+        Ok(Self { api, metrics, hosts, home: home.clone() })
     }
 
-    /// Answers by `tasks` until `stop`, and says where the API is.
+    /// Serves in `tasks` until `stop`, and returns the API's address.
     pub(crate) fn serve(
         self,
         state: ApiState,
-        config: &Config,
-        metrics: Arc<Metrics>,
+        metrics: &Arc<Metrics>,
         tasks: &mut JoinSet<()>,
         stop: &CancellationToken,
     ) -> Result<SocketAddr, NodeError> {
-        let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
-        let places = Places {
-            store: state.home.store(),
-            home: state.home.path().into(),
-            machines: hypervisor.map(|hypervisor| hypervisor.state_dir.clone()),
-        };
-        let (of_api, of_metrics) = visitors(config, &metrics);
-        let (core, provider) = (Arc::clone(&state.core), state.provider.clone());
-        let token = state.home.metrics_token()?;
-        let open = metrics::http::routes(metrics, core, provider, places, &token, config.chain.poll);
-        if let Some(listener) = self.metrics {
-            tasks.spawn(listener::serve(listener, open.clone(), of_metrics, stop.clone()));
-        }
-        let (address, server) = api::serve(self.api, state, open, of_api, stop.clone())?;
-        tasks.spawn(server);
-        Ok(address)
+        let open = metrics::http::routes(Arc::clone(metrics), state.clone(), &self.home.metrics_token()?);
+        let (routes, poller) = api::node_routes(state, stop)?;
+        tasks.spawn(poller);
+        self.spawn(routes, open, metrics, tasks, stop)
     }
 
-    /// Answers what can be answered without the chain, until `stop`.
+    /// Serves what needs no chain, until `stop`.
     pub(crate) fn serve_without_chain(
         &self,
         memory: Memory,
-        config: &Config,
         metrics: &Metrics,
         stop: &CancellationToken,
     ) -> Result<JoinSet<()>, NodeError> {
-        let (of_api, of_metrics) = visitors(config, metrics);
         let open = metrics::http::routes_without_chain(memory.problem.clone());
         let mut tasks = JoinSet::new();
-        if let Some(listener) = &self.metrics {
-            tasks.spawn(listener::serve(Arc::clone(listener), open.clone(), of_metrics, stop.clone()));
-        }
-        let (_, server) = api::waiting::serve(self.api.clone(), memory, open, of_api, stop.clone())?;
-        tasks.spawn(server);
+        self.spawn(api::waiting::routes(memory), open, metrics, &mut tasks, stop)?;
         Ok(tasks)
     }
-}
 
-/// Who may ask the API, and who the metrics.
-fn visitors(config: &Config, metrics: &Metrics) -> (Visitors, Visitors) {
-    let hosts = config.metrics.as_ref().map_or_else(Vec::new, |section| section.hosts.clone());
-    let of = |listener| Visitors::new(&hosts, metrics.requests_of(listener));
-    (of("api"), of("metrics"))
+    fn spawn(
+        &self,
+        routes: Routes,
+        open: Router,
+        metrics: &Metrics,
+        tasks: &mut JoinSet<()>,
+        stop: &CancellationToken,
+    ) -> Result<SocketAddr, NodeError> {
+        let visitors = |listener| Visitors::new(&self.hosts, metrics.requests_of(listener));
+        if let Some(listener) = self.metrics.clone() {
+            tasks.spawn(listener::serve(listener, open.clone(), visitors("metrics"), stop.clone()));
+        }
+        let (address, server) =
+            api::serve(self.api.clone(), &self.home, routes, open, visitors("api"), stop.clone())?;
+        tasks.spawn(server);
+        Ok(address)
+    }
 }

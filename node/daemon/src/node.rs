@@ -77,7 +77,7 @@ pub async fn run(
     // Taken first and refused first: what fails leaves nothing running. The store before all: it is what a
     // second node on the same home is told by.
     let store = open_store(home).await?;
-    let listeners = Listeners::bind(&config).await?;
+    let listeners = Listeners::bind(&config, home).await?;
     let ingress = ingress::open(config.provider.as_ref(), home).await?;
     let owner = identity::owner(home, &config)?;
     let _only_one = identity::claim(owner)?;
@@ -125,7 +125,7 @@ pub async fn run(
         let channels = Channels::open(section, home)?;
         tasks.spawn(notify::run(state.clone(), channels, inner.clone()));
     }
-    let api = listeners.serve(state, &config, metrics, &mut tasks, &inner)?;
+    let api = listeners.serve(state, &metrics, &mut tasks, &inner)?;
     started(&Started { address, listen: network.reached_at(), api });
 
     supervise(tasks, &inner).await;

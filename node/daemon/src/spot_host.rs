@@ -39,22 +39,19 @@ impl SpotHostConfig {
     }
 }
 
-/// Looks for the notice, until `stop`.
+/// Polls for the notice, until `stop`.
 pub(crate) async fn watch(instance: Box<dyn SpotNotices>, provider: Arc<Provider>, stop: CancellationToken) {
-    let mut has_warned = false;
-    let mut runner = Runner::every(ASK_EVERY, &stop);
-    while runner.next().await
-        && let Some(looked) = stop.run_until_cancelled(drain_on_notice(&*instance, &provider)).await
-    {
-        if let (Err(error), false) = (&looked, has_warned) {
-            tracing::warn!(%error, "a spot notice would not empty this host; remove [provider.spot_host] if it is no instance of AWS");
-        }
-        has_warned = looked.is_err();
-    }
+    let pass = || drain_on_notice(&*instance, &provider);
+    Runner::every(ASK_EVERY, &stop).interruptible().run("the spot notices", pass).await;
 }
 
 async fn drain_on_notice(instance: &dyn SpotNotices, provider: &Provider) -> anyhow::Result<()> {
-    if !provider.is_draining()? && instance.has_notice().await.map_err(anyhow::Error::msg)? {
+    let unanswered = |error| {
+        anyhow::anyhow!(
+            "{error}; a spot notice would not empty this host; remove [provider.spot_host] if it is no instance of AWS"
+        )
+    };
+    if !provider.is_draining()? && instance.has_notice().await.map_err(unanswered)? {
         tracing::warn!("AWS takes this host back within two minutes: its machines are asked to leave");
         provider.set_draining(true)?;
     }

@@ -6,13 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio_rustls::{
-    TlsAcceptor,
-    rustls::{
-        self, ConfigBuilder, ServerConfig, crypto,
-        pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
-        server::WantsServerCert,
-    },
+use tokio_rustls::rustls::{
+    self, ConfigBuilder, ServerConfig, crypto,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+    server::WantsServerCert,
 };
 
 /// Certificates are renewed weeks before they end.
@@ -45,11 +42,6 @@ impl Tls {
     ) -> Result<Self, TlsError> {
         let config = load(certificate, key, protocols)?;
         Ok(Self { certificate: certificate.into(), key: key.into(), protocols, config, read: Instant::now() })
-    }
-
-    /// What takes connections in now.
-    pub(crate) fn acceptor(&mut self) -> TlsAcceptor {
-        self.config().into()
     }
 
     /// The current certificate.

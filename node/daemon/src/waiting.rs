@@ -65,7 +65,7 @@ impl Dark<'_> {
         let maker = self.config.wallet.maker.unwrap_or(self.wallet.address());
         let memory = Memory { home, store, maker, problem: told };
         let done = stop.child_token();
-        let mut served = listeners.serve_without_chain(memory, self.config, metrics, &done)?;
+        let mut served = listeners.serve_without_chain(memory, metrics, &done)?;
         let connected = tokio::select! {
             biased;
             () = stop.cancelled() => None,

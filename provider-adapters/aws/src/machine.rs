@@ -8,7 +8,7 @@ use sublet_market::{Access, Resources};
 
 use crate::{
     Ready,
-    tags::{self, Labels},
+    tags::{self, Labels, TagError},
 };
 
 /// The reason code of a stop that somebody asked EC2 for, as opposed to one from inside the machine or from AWS.
@@ -50,7 +50,7 @@ pub(crate) struct Machine {
     /// Why it is in this state: EC2's code, and its words.
     pub(crate) reason: Option<(String, String)>,
     /// The tags, or what is wrong with them.
-    pub(crate) labels: Result<Labels, String>,
+    pub(crate) labels: Result<Labels, TagError>,
 }
 
 impl Machine {

@@ -85,29 +85,37 @@ impl Labels {
     }
 
     /// Reads them back; the error names the first tag that is missing or senseless.
-    pub(crate) fn read(tags: &[Tag]) -> Result<Self, String> {
+    pub(crate) fn read(tags: &[Tag]) -> Result<Self, TagError> {
         let tags: BTreeMap<&str, &str> =
             tags.iter().filter_map(|tag| Some((tag.key()?, tag.value()?))).collect();
-        let get = |key: &'static str| tags.get(key).copied().ok_or_else(|| format!("it has no tag {key}"));
-        let bad = |key: &'static str| format!("its tag {key} cannot be read");
+        let get = |key: &'static str| tags.get(key).copied().ok_or(TagError::Missing(key));
         Ok(Self {
-            lease: get(LEASE)?.parse().map_err(|_| bad(LEASE))?,
+            lease: get(LEASE)?.parse().map_err(|_| TagError::Invalid(LEASE))?,
             owner: Owner {
-                market: get(MARKET)?.parse().map_err(|_| bad(MARKET))?,
-                node: get(NODE)?.parse().map_err(|_| bad(NODE))?,
+                market: get(MARKET)?.parse().map_err(|_| TagError::Invalid(MARKET))?,
+                node: get(NODE)?.parse().map_err(|_| TagError::Invalid(NODE))?,
             },
-            provider: get(PROVIDER)?.parse().map_err(|_| bad(PROVIDER))?,
-            order: get(ORDER)?.parse().map_err(|_| bad(ORDER))?,
-            total: read_resources(get(RESOURCES)?).ok_or_else(|| bad(RESOURCES))?,
+            provider: get(PROVIDER)?.parse().map_err(|_| TagError::Invalid(PROVIDER))?,
+            order: get(ORDER)?.parse().map_err(|_| TagError::Invalid(ORDER))?,
+            total: read_resources(get(RESOURCES)?).ok_or(TagError::Invalid(RESOURCES))?,
             // Machines of before disks were kept have none.
             image: tags.get(IMAGE).copied().unwrap_or_default().to_owned(),
             user: get(USER)?.to_owned(),
-            ssh_port: get(SSH_PORT)?.parse().map_err(|_| bad(SSH_PORT))?,
+            ssh_port: get(SSH_PORT)?.parse().map_err(|_| TagError::Invalid(SSH_PORT))?,
             host_key: get(HOST_KEY)?.to_owned(),
             starts_as_told: tags.contains_key(START),
             ready_since: tags.get(READY).and_then(|text| text.parse().ok()),
         })
     }
+}
+
+/// What is wrong with the tags of an instance. Each variant has the tag's key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum TagError {
+    #[error("it has no tag {0}")]
+    Missing(&'static str),
+    #[error("its tag {0} cannot be read")]
+    Invalid(&'static str),
 }
 
 /// The lease that an instance says it belongs to, even if the rest of its tags is damaged.
@@ -264,6 +272,6 @@ mod tests {
         tags.push(ready_tag(1_700_000_000));
         assert_eq!(Labels::read(&tags).unwrap().ready_since, Some(1_700_000_000));
         tags.retain(|tag| tag.key() != Some(HOST_KEY));
-        assert!(Labels::read(&tags).unwrap_err().contains("sublet:host-key"));
+        assert!(Labels::read(&tags).unwrap_err().to_string().contains("sublet:host-key"));
     }
 }

@@ -5,7 +5,10 @@
 //! ([`AwsConfig::stop_role_arn`](crate::AwsConfig::stop_role_arn)) within a minute of the time; then the
 //! schedule removes itself.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    error::Error,
+    time::{Duration, SystemTime},
+};
 
 use alloy_primitives::B256;
 use aws_sdk_ec2::primitives::{DateTime, DateTimeFormat};
@@ -33,13 +36,13 @@ impl Ec2 {
         left: Duration,
     ) -> Result<(), AdapterError> {
         let Some(role) = &self.config.stop_role_arn else { return Ok(()) };
-        let odd = |error: String| {
+        let odd = |error: &dyn Error| {
             AdapterError::retryable(format!("could not time a stop: {error}"), "it is retried")
         };
-        let when = at(SystemTime::now() + left.max(LEAST)).map_err(odd)?;
+        let when = at(SystemTime::now() + left.max(LEAST)).map_err(|error| odd(&error))?;
         let window = FlexibleTimeWindow::builder().mode(FlexibleTimeWindowMode::Off).build();
-        let window = window.map_err(|error| odd(error.to_string()))?;
-        let target = target(role, machines).build().map_err(|error| odd(error.to_string()))?;
+        let window = window.map_err(|error| odd(&error))?;
+        let target = target(role, machines).build().map_err(|error| odd(&error))?;
         let scheduler = &self.clients().await.scheduler;
         let moved = scheduler
             .update_schedule()
@@ -92,10 +95,9 @@ fn target(role: &str, machines: &[Machine]) -> TargetBuilder {
 }
 
 /// A time as the scheduler takes it: `at(2026-12-17T19:00:00)`, in UTC.
-fn at(time: SystemTime) -> Result<String, String> {
+fn at(time: SystemTime) -> Result<String, impl Error> {
     let seconds = DateTime::from_secs(DateTime::from(time).secs());
-    let text = seconds.fmt(DateTimeFormat::DateTime).map_err(|error| error.to_string())?;
-    Ok(format!("at({})", text.trim_end_matches('Z')))
+    seconds.fmt(DateTimeFormat::DateTime).map(|text| format!("at({})", text.trim_end_matches('Z')))
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ impl Ec2 {
             .end_time(DateTime::from_secs(end.saturating_add(1)))
             .scan_by(ScanBy::TimestampAscending)
             .set_metric_data_queries(Some(queries));
-        let answer = request.send().await.map_err(|error| silent(&cloudwatch_error(&error)))?;
+        let answer = request.send().await.map_err(|error| silent(&cloudwatch_error(error).to_string()))?;
         Ok(answer.metric_data_results.unwrap_or_default())
     }
 }

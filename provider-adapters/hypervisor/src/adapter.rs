@@ -24,13 +24,14 @@ use crate::{
     arch::Arch,
     capacity, confidential,
     config::{Accel, HypervisorConfig},
-    gpu, host, image, keeper, limits, own,
+    gpu, host, image, limits, own,
     reach::Way,
     section::HypervisorSection,
     shared::{Shared, joined},
     state::{Record, StateDir, Wanted},
     transfer,
     warm::templates::Templates,
+    watchdog,
 };
 
 /// Runs one QEMU machine per lease on this host.
@@ -354,7 +355,7 @@ impl Shared {
             tracing::debug!(%lease, %error, "cannot record the end of a machine");
         }
         self.end(lease, None).await?;
-        keeper::gone(&self.state.lease_dir(lease)).await;
+        watchdog::gone(&self.state.lease_dir(lease)).await;
         failpoint::reach(&["hypervisor.ended"]);
         Ok(())
     }

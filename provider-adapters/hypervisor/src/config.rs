@@ -114,7 +114,7 @@ pub struct HypervisorConfig {
     pub sandbox: bool,
     /// The program that becomes the process beside each machine when it is run with
     /// [`KEEPER_COMMAND`](crate::KEEPER_COMMAND): the node itself, also after its file was replaced by a newer one.
-    #[serde(skip, default = "default_keeper")]
+    #[serde(skip, default = "default_watchdog")]
     pub keeper_binary: PathBuf,
 }
 
@@ -166,7 +166,7 @@ impl HypervisorConfig {
             blocked_ports: default_blocked_ports(),
             buyers_images: None,
             sandbox: default_sandbox(),
-            keeper_binary: default_keeper(),
+            keeper_binary: default_watchdog(),
         }
     }
 
@@ -236,7 +236,7 @@ fn default_move_mbps() -> u32 {
     1_000
 }
 
-fn default_keeper() -> PathBuf {
+fn default_watchdog() -> PathBuf {
     "/proc/self/exe".into()
 }
 

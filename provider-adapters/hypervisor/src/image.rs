@@ -108,6 +108,21 @@ pub enum Boot {
     Uefi,
 }
 
+/// Why a folder does not hold a usable image.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("{}: {}", .0.display(), .1)]
+    File(PathBuf, io::Error),
+    #[error("{DESCRIPTION}{}: {}", .line.map(|line| format!(", line {line}")).unwrap_or_default(), .error.message())]
+    Syntax { line: Option<usize>, error: Box<toml::de::Error> },
+    #[error(
+        "{DESCRIPTION}: a confidential image needs boot = \"kernel\", no cloud_init, and the sum of {FIRMWARE}"
+    )]
+    Confidential,
+    #[error("{0} is missing")]
+    Missing(&'static str),
+}
+
 impl Format {
     /// The name that QEMU has for it.
     pub(crate) const fn as_str(self) -> &'static str {
@@ -183,15 +198,13 @@ impl Image {
         [&[self.format.file()][..], boot].concat()
     }
 
-    /// The image of a folder, if all of it is there. The text says what is wrong.
-    pub(crate) fn read(dir: &Path) -> Result<Self, String> {
+    /// The image of a folder, if all of it is there.
+    pub(crate) fn read(dir: &Path) -> Result<Self, ReadError> {
         let text = text_file::read(&dir.join(DESCRIPTION), text_file::USUAL_LIMIT)
-            .map_err(|error| format!("{DESCRIPTION}: {error}"))?;
+            .map_err(|error| ReadError::File(DESCRIPTION.into(), error))?;
         let unreadable = |error: toml::de::Error| {
             let before = error.span().filter(|span| span.start > 0).and_then(|span| text.get(..span.start));
-            let line =
-                before.map(|before| format!(", line {}", before.split('\n').count())).unwrap_or_default();
-            format!("{DESCRIPTION}{line}: {}", error.message())
+            ReadError::Syntax { line: before.map(|before| before.split('\n').count()), error: error.into() }
         };
         if let Some(description) = legacy::Description::parse(&text) {
             return description.map_err(unreadable)?.into_image(dir);
@@ -200,11 +213,10 @@ impl Image {
         if !is_confidential {
             image.sums.remove(FIRMWARE);
         } else if !image.is_confidential() || image.boot != Boot::Kernel || image.cloud_init {
-            let needs = format!("boot = \"kernel\", no cloud_init, and the sum of {FIRMWARE}");
-            return Err(format!("{DESCRIPTION}: a confidential image needs {needs}"));
+            return Err(ReadError::Confidential);
         }
         let lacking = image.files().into_iter().find(|file| !dir.join(file).is_file());
-        lacking.map_or(Ok(image), |file| Err(format!("{file} is missing")))
+        lacking.map_or(Ok(image), |file| Err(ReadError::Missing(file)))
     }
 
     /// A description, and whether it says that the image is confidential.
@@ -407,7 +419,7 @@ pub(crate) mod tests {
         fs::write(machine.join(KERNEL), "its own").unwrap();
         place(&dir.path().join("a"), &machine).unwrap();
         assert_eq!(fs::read_to_string(machine.join(KERNEL)).unwrap(), "its own");
-        assert_eq!(Image::read(&machine), Ok(image("a")));
+        assert_eq!(Image::read(&machine).unwrap(), image("a"));
     }
 
     #[test]

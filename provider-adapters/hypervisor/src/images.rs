@@ -111,7 +111,7 @@ pub fn faults(images_dir: &Path) -> Vec<ImageError> {
     names.retain(|name| !name.starts_with('.') && images_dir.join(name).join(DESCRIPTION).is_file());
     names.sort();
     let fault = |name: String| match (check_name(&name), Image::read(&images_dir.join(&name))) {
-        (Ok(()), read) => read.err().map(|why| ImageError::Broken(name, why)),
+        (Ok(()), read) => read.err().map(|why| ImageError::Broken(name, why.to_string())),
         (named, _) => named.err(),
     };
     names.into_iter().filter_map(fault).collect()
@@ -123,7 +123,7 @@ pub fn faults(images_dir: &Path) -> Vec<ImageError> {
 /// [`ImageError::Missing`], [`ImageError::Broken`], [`ImageError::Changed`].
 pub fn verify(images_dir: &Path, name: &str) -> Result<Image, ImageError> {
     let dir = existing(images_dir, name)?;
-    let image = Image::read(&dir).map_err(|why| ImageError::Broken(name.to_owned(), why))?;
+    let image = Image::read(&dir).map_err(|why| ImageError::Broken(name.to_owned(), why.to_string()))?;
     let sums = sums(&dir, &image.files())?;
     let found = digest(&sums);
     if found == image.digest {

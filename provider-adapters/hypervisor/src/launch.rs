@@ -46,7 +46,7 @@ const WRITABLE: [&str; 3] = [DISK, CONSOLE, "uefi-vars.fd"];
 
 /// The kernel's packet filter.
 pub(crate) const NFT: &str = "nft";
-/// The command by which the node's own program becomes a keeper.
+/// The command by which the node's own program becomes a watchdog.
 pub const KEEPER_COMMAND: &str = "keep-machine";
 
 /// How a machine is held, beside its command line.
@@ -60,8 +60,8 @@ pub(crate) struct Plan {
 }
 
 /// The command that becomes a machine, to be started in the machine's folder.
-pub(crate) fn command(keeper: &Path, plan: &Plan, program: &[OsString]) -> io::Result<Command> {
-    let mut command = Command::new(keeper);
+pub(crate) fn command(watchdog: &Path, plan: &Plan, program: &[OsString]) -> io::Result<Command> {
+    let mut command = Command::new(watchdog);
     command.args([KEEPER_COMMAND, START]).arg(serde_json::to_string(plan)?).args(program);
     command.env_clear().envs(programs::path()).stdin(Stdio::null());
     Ok(command)

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! QEMU runs detached: the node may end and come back, and finds its machines again. Beside each machine is a small
-//! process that stops it when its time is over and no node says otherwise (keeper.rs).
+//! process that stops it when its time is over and no node says otherwise (watchdog.rs).
 //!
 //! The tenant is root in the guest and hostile. QEMU runs as if it were broken into already: in a sandbox that shows it the
 //! files of its machine and nothing else (sandbox.rs), in a network namespace whose rules it cannot change (egress.rs,
@@ -53,15 +53,14 @@ mod host;
 mod image;
 mod image_digest;
 pub mod images;
-mod keeper;
 mod launch;
 mod limits;
 mod live;
-mod look;
 mod machine;
 mod meter;
 mod moves;
 mod namespaces;
+mod observe;
 mod own;
 mod owner;
 mod ports;
@@ -89,6 +88,7 @@ mod tun;
 mod uplink;
 mod video;
 mod warm;
+mod watchdog;
 
 pub use adapter::Hypervisor;
 pub use bridge::Bridge;
@@ -99,10 +99,10 @@ pub use egress::Network;
 pub use examine::{HostReport, examine_host};
 pub use gpu::Gpu;
 pub use image::{Boot, Format, Image};
-pub use keeper::{keep_machine, starts_machine};
 pub use launch::KEEPER_COMMAND;
 pub use namespaces::namespaces_fault;
 pub use own::{fetch_artifact, fetch_document};
 pub use section::HypervisorSection;
 pub use subnet::Subnet;
 pub use trial::{Trial, has_booted, try_boot};
+pub use watchdog::{keep_machine, starts_machine};

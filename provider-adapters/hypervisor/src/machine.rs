@@ -25,14 +25,14 @@ use crate::{
     folder::{self, CONSOLE},
     greeting::GREETED,
     image::{self, Image},
-    keeper, moves,
+    moves,
     process::{PID_FILE, Process},
     qemu, qmp,
     reach::loopback_if_any,
     shared::Shared,
     standby,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
-    uplink, video,
+    uplink, video, watchdog,
 };
 
 /// How long a started QEMU may take to show up among the processes: it takes a millisecond.
@@ -95,7 +95,7 @@ impl Shared {
             return Err(self.explain(&record, &why, &log));
         }
         // A machine that was taken over may have none.
-        self.ensure_keeper(record.lease);
+        self.ensure_watchdog(record.lease);
         failpoint::reach(&["hypervisor.booted"]);
         record.ready = true;
         if record.ready_by == ReadyBy::Greeting {
@@ -160,7 +160,7 @@ impl Shared {
         self.save(record).await?;
         let lease = record.lease;
         // After a crash, what served the earlier start may still hold the places that the new one needs.
-        keeper::gone(&self.state.lease_dir(lease)).await;
+        watchdog::gone(&self.state.lease_dir(lease)).await;
         let forget = move |state: &StateDir| forget_earlier_start(&state.lease_dir(lease));
         self.blocking("forget what was said of the machine", forget).await?;
         let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
@@ -190,7 +190,7 @@ impl Shared {
         tracing::info!(%lease, pid = child.id(), port = ssh.port(), %accel, "machine started");
         let found = self.appeared(lease, child).await?;
         if found.is_some() {
-            self.ensure_keeper(lease);
+            self.ensure_watchdog(lease);
         }
         Ok(found)
     }
@@ -330,9 +330,9 @@ impl Shared {
         )
     }
 
-    /// Sees that a machine that runs has its keeper. Without one it runs all the same, and the next look tries again.
-    pub(crate) fn ensure_keeper(&self, lease: B256) {
-        if let Err(error) = keeper::ensure(&self.config.keeper_binary, &self.state.lease_dir(lease)) {
+    /// Sees that a machine that runs has its watchdog. Without one it runs all the same, and the next poll tries again.
+    pub(crate) fn ensure_watchdog(&self, lease: B256) {
+        if let Err(error) = watchdog::ensure(&self.config.keeper_binary, &self.state.lease_dir(lease)) {
             tracing::warn!(%lease, %error, "the process that stops a machine without a node cannot be started");
         }
     }
@@ -353,7 +353,7 @@ fn forget_earlier_start(dir: &Path) -> io::Result<()> {
     uplink::forget(dir)?;
     remove_file(&dir.join(GREETED))?;
     moves::forget(dir)?;
-    keeper::forget_past(dir)
+    watchdog::forget_past(dir)
 }
 
 /// The port that the machine had, so that tenants find it again, or else a free one.

@@ -1,7 +1,7 @@
 //! What a machine has used: counted by the kernel and by QEMU, kept over its restarts.
 //!
 //! All counters begin anew with each start, so what earlier starts came to is on disk, with the last reading of the present
-//! one. The keeper reads every few seconds, the node when it is asked and before it ends a machine.
+//! one. The watchdog reads every few seconds, the node when it is asked and before it ends a machine.
 
 use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path};
 
@@ -100,7 +100,7 @@ pub(crate) async fn read(dir: &Path, process: Option<&Process>) -> io::Result<Us
     read_and(replace, dir, process).await
 }
 
-/// The same for the keeper, which tells nobody what it has read.
+/// The same for the watchdog, which tells nobody what it has read.
 pub(crate) async fn note(dir: &Path, process: &Process) -> io::Result<()> {
     read_and(replace_lazily, dir, Some(process)).await.map(drop)
 }

@@ -124,7 +124,7 @@ impl Shared {
 
 fn egress(config: &HypervisorConfig, total: &Resources) -> Egress {
     let mut blocked = config.blocked_networks.clone();
-    // Behind a cloud's address translation no interface has it, so it is not among those that the keeper follows.
+    // Behind a cloud's address translation no interface has it, so it is not among those that the watchdog follows.
     blocked.extend(config.public_host().parse::<Subnet>());
     Egress {
         network: config.network,
@@ -136,10 +136,10 @@ fn egress(config: &HypervisorConfig, total: &Resources) -> Egress {
     }
 }
 
-/// Why machines can have no namespaces of their own on this host, and so no network; `None` when they can. `keeper` is the
+/// Why machines can have no namespaces of their own on this host, and so no network; `None` when they can. `watchdog` is the
 /// node's program.
-pub async fn namespaces_fault(keeper: &Path) -> Option<String> {
-    fault_with(keeper, None).await
+pub async fn namespaces_fault(watchdog: &Path) -> Option<String> {
+    fault_with(watchdog, None).await
 }
 
 /// The same for the network of a configuration.
@@ -147,7 +147,7 @@ pub(crate) async fn fault(config: &HypervisorConfig) -> Option<String> {
     fault_with(&config.keeper_binary, config.bridge_in_use()).await
 }
 
-async fn fault_with(keeper: &Path, bridge: Option<&Bridge>) -> Option<String> {
+async fn fault_with(watchdog: &Path, bridge: Option<&Bridge>) -> Option<String> {
     for (program, package) in PROGRAMS {
         if let Err(error) = programs::run(Path::new(program)).await {
             return Some(format!(
@@ -163,7 +163,7 @@ async fn fault_with(keeper: &Path, bridge: Option<&Bridge>) -> Option<String> {
         Err(error) => return Some(format!("no folder to try it in: {error}")),
     };
     let tried =
-        timeout(PROBE_WITHIN, try_in(keeper, bridge, &dir)).await.unwrap_or_else(|late| Err(late.into()));
+        timeout(PROBE_WITHIN, try_in(watchdog, bridge, &dir)).await.unwrap_or_else(|late| Err(late.into()));
     let _ = fs::remove_dir_all(&dir);
     tried.err().map(|error| error.to_string())
 }
@@ -177,14 +177,14 @@ fn probe_dir() -> io::Result<PathBuf> {
 }
 
 /// Starts a program as if it were a machine.
-async fn try_in(keeper: &Path, bridge: Option<&Bridge>, dir: &Path) -> io::Result<()> {
+async fn try_in(watchdog: &Path, bridge: Option<&Bridge>, dir: &Path) -> io::Result<()> {
     let total = Resources { vcpus: 1, memory_mib: 64, net_mbps: 1, ..Resources::default() };
     let config = HypervisorConfig::new(PathBuf::new(), PathBuf::new(), total);
     let egress = Egress { network: Network::Internet, ..egress(&config, &total) };
     let place = bridge.map(Bridge::trial_place);
     let plan = Plan { limits: Limits::of(&total, &[], 0), egress: Some(egress), place };
     let (_reader, writer) = io::pipe()?;
-    let mut command = launch::command(keeper, &plan, &["true".into()])?;
+    let mut command = launch::command(watchdog, &plan, &["true".into()])?;
     command.current_dir(dir).stdout(writer).stderr(qemu::new_log(dir)?).stdin(Stdio::null());
     let mut command = Command::from(command);
     let mut child = command.kill_on_drop(true).spawn()?;

@@ -1,6 +1,6 @@
 //! Boots a throwaway guest and watches its console, for the KVM test and the trial boot.
 
-use std::{ffi::OsString, path::Path, process::Stdio, time::Duration};
+use std::{ffi::OsString, io, path::Path, process::Stdio, time::Duration};
 
 use sublet_adapter::AdapterError;
 use sublet_base::child;
@@ -27,6 +27,24 @@ const PROBE_MEMORY_MIB: u32 = 256;
 /// kernel would not do: a guest can get that far under a KVM that then hangs.
 const USER_SPACE_MARKERS: [&str; 3] = [" login:", "Cloud-init v.", "systemd[1]: "];
 
+/// Why a throwaway guest did not come up.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BootError {
+    #[error("{}", .0.problem())]
+    Video(AdapterError),
+    #[error(transparent)]
+    Process(#[from] io::Error),
+    #[error("no console")]
+    NoConsole,
+    #[error("qemu ended before the guest was up")]
+    Exited,
+    #[error("it was not up within {} s", .0.as_secs())]
+    Timeout(Duration),
+    /// QEMU has reported a reason, in the last line of its standard error.
+    #[error("{stderr}")]
+    Qemu { stderr: String },
+}
+
 /// The image to boot: one with a `ready_line` if there is any, and the one that needs the least memory. A confidential
 /// one does not come up without a launch document.
 pub(crate) fn smallest(config: &HypervisorConfig) -> Result<Image, AdapterError> {
@@ -47,10 +65,10 @@ pub(crate) async fn boots(
     accel: Accel,
     image: &Image,
     patience: Duration,
-) -> Result<(), String> {
+) -> Result<(), BootError> {
     let dir = image::dir(&config.images_dir, &image.name);
-    let video = video::device(config, image).await.map_err(|error| error.problem().to_owned())?;
-    let qemu = qemu::absolute(&config.qemu_binary).map_err(|error| error.to_string())?;
+    let video = video::device(config, image).await.map_err(BootError::Video)?;
+    let qemu = qemu::absolute(&config.qemu_binary)?;
     // What the machine writes goes there: a service, or a container, may have no other place to write to.
     let scratch = std::path::absolute(&config.state_dir).ok().filter(|dir| dir.is_dir());
     let mut child = Command::from(child::command(qemu))
@@ -62,20 +80,19 @@ pub(crate) async fn boots(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| error.to_string())?;
-    let Some(mut console) = child.stdout.take() else { return Err("no console".to_owned()) };
+        .spawn()?;
+    let Some(mut console) = child.stdout.take() else { return Err(BootError::NoConsole) };
     let markers = image.ready_line.as_deref().map_or(USER_SPACE_MARKERS.to_vec(), |line| vec![line]);
     let result = timeout(patience, prints(&mut console, &markers)).await;
     let complaints = child.stderr.take();
     // Only a machine that is gone for sure leaves the next one its memory.
-    child.kill().await.map_err(|error| error.to_string())?;
+    child.kill().await?;
     let why = match result {
         Ok(true) => return Ok(()),
-        Ok(false) => "qemu ended before the guest was up".to_owned(),
-        Err(_) => format!("it was not up within {} s", patience.as_secs()),
+        Ok(false) => BootError::Exited,
+        Err(_) => BootError::Timeout(patience),
     };
-    Err(last_words(complaints).await.unwrap_or(why))
+    Err(last_words(complaints).await.map_or(why, |stderr| BootError::Qemu { stderr }))
 }
 
 /// QEMU's arguments in the image's own folder `dir`, in which nothing may be written.

@@ -7,31 +7,23 @@ use std::{
     str::FromStr,
 };
 
+use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::support::NOT_PUBLIC;
 
 /// An IPv4 network, written as `203.0.113.0/24`; an address alone is a network of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Subnet {
-    address: Ipv4Addr,
-    prefix: u8,
-}
+pub struct Subnet(Ipv4Net);
 
 impl Subnet {
     pub(crate) fn contains(&self, address: Ipv4Addr) -> bool {
-        (address.to_bits() ^ self.address.to_bits()) & self.mask() == 0
+        self.0.contains(&address)
     }
 
-    /// The addresses that hosts in it can have: the first is the network's own, the last is everybody's.
+    /// All its addresses but those of the network and for broadcasts, which a /31 or /32 does not have.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = Ipv4Addr> + use<> {
-        let (first, ends) = (self.address.to_bits() & self.mask(), u32::from(self.prefix < 31));
-        let last = first | !self.mask();
-        (first.saturating_add(ends)..=last.saturating_sub(ends)).map(Ipv4Addr::from_bits)
-    }
-
-    fn mask(&self) -> u32 {
-        u32::MAX.checked_shl(32_u32.saturating_sub(self.prefix.into())).unwrap_or(0)
+        self.0.hosts()
     }
 }
 
@@ -46,10 +38,9 @@ impl FromStr for Subnet {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, prefix) = text.split_once('/').unwrap_or((text, "32"));
-        let address = address.parse().ok();
-        let prefix = prefix.parse().ok().filter(|prefix| *prefix <= 32);
-        let network = address.zip(prefix).map(|(address, prefix)| Self { address, prefix });
-        network.ok_or_else(|| format!("{text:?} is no IPv4 network; write it as 203.0.113.0/24"))
+        // The parser of `ipnet` would also accept leading zeros, which other programs read as octal.
+        let read = || Ipv4Net::new(address.parse().ok()?, prefix.parse().ok()?).ok();
+        read().map(Self).ok_or_else(|| format!("{text:?} is no IPv4 network; write it as 203.0.113.0/24"))
     }
 }
 
@@ -63,7 +54,7 @@ impl TryFrom<String> for Subnet {
 
 impl Display for Subnet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix)
+        self.0.fmt(f)
     }
 }
 

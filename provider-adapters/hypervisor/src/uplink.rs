@@ -6,7 +6,7 @@
 //! ```
 //!
 //! It ends with the machine: its standard input is a pipe whose other end only the machine's processes have. When it ends
-//! before, the machine has no network until the keeper has started it anew; the rules stay all the while. Nothing is
+//! before, the machine has no network until the watchdog has started it anew; the rules stay all the while. Nothing is
 //! remembered: whether there is one is told by the lock on its log, which it holds open.
 
 use std::{
@@ -154,7 +154,7 @@ pub(crate) async fn forward(dir: &Path, from: SocketAddrV4) -> io::Result<bool> 
             return Ok(false);
         }
     }
-    // By this the keeper knows what to open again; on a full disk it cannot.
+    // By this the watchdog knows what to open again; on a full disk it cannot.
     let _ = replace(&dir.join(FORWARD), from.to_string().as_bytes());
     Ok(true)
 }

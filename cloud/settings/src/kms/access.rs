@@ -70,9 +70,9 @@ mod tests {
 
     const ARN: &str = "arn:aws:kms:eu-west-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
-    fn region(set: Option<&str>, key: &str) -> Result<String, String> {
+    fn region(set: Option<&str>, key: &str) -> Result<String, KmsError> {
         let access = KmsAccess { region: set.map(ToOwned::to_owned), ..KmsAccess::default() };
-        access.region_of(key).map_err(|error| error.to_string())
+        access.region_of(key)
     }
 
     #[test]
@@ -85,7 +85,7 @@ mod tests {
             (Some("us-east-1"), ARN, "the key's ARN says eu-west-1"),
             (Some("EU north"), "alias/wallet", "not a region"),
         ] {
-            let said = region(set, key).unwrap_err();
+            let said = region(set, key).unwrap_err().to_string();
             assert!(said.contains(expected), "{said}");
         }
     }

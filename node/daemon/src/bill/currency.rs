@@ -3,6 +3,17 @@
 use alloy_primitives::{U256, utils::parse_ether};
 use sublet_market::amount::BASE_UNITS_PER_CTK;
 
+/// Why a billing currency cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum CurrencyError {
+    /// The code or the token's price is missing, or the code is not one.
+    #[error("give a currency of three letters and the price of one token in it, for example USD and 0.05")]
+    Incomplete,
+    /// This text is not a positive decimal number.
+    #[error("'{0}' is no rate: write a number above 0 with a point, such as 0.05")]
+    InvalidRate(String),
+}
+
 /// A billing currency, with the prices of the token and of gas in it.
 #[derive(Debug, Clone)]
 pub struct Currency {
@@ -19,7 +30,7 @@ impl Currency {
         code: Option<&str>,
         rate: Option<&str>,
         gas_rate: Option<&str>,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, CurrencyError> {
         match (code, rate, gas_rate) {
             (None, None, None) => Ok(None),
             (Some(code), Some(rate), _)
@@ -31,10 +42,7 @@ impl Currency {
                     gas_rate: gas_rate.map(price).transpose()?,
                 }))
             }
-            _ => Err(
-                "give a currency of three letters and the price of one token in it, for example USD and 0.05"
-                    .into(),
-            ),
+            _ => Err(CurrencyError::Incomplete),
         }
     }
 
@@ -50,8 +58,8 @@ impl Currency {
     }
 }
 
-fn price(text: &str) -> Result<U256, String> {
+fn price(text: &str) -> Result<U256, CurrencyError> {
     let is_plain = text.len() <= 20 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     let read = parse_ether(text).ok().filter(|rate| is_plain && !rate.is_zero());
-    read.ok_or_else(|| format!("'{text}' is no rate: write a number above 0 with a point, such as 0.05"))
+    read.ok_or_else(|| CurrencyError::InvalidRate(text.into()))
 }

@@ -24,9 +24,9 @@ use sublet_market::{
 };
 
 pub use self::{
-    currency::Currency,
+    currency::{Currency, CurrencyError},
     focus::focus,
-    month::Month,
+    month::{InvalidMonth, Month},
     table::{labels, rows, separated},
 };
 

@@ -45,10 +45,15 @@ impl fmt::Display for Month {
     }
 }
 
-impl FromStr for Month {
-    type Err = String;
+/// A text that is not a month.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("'{0}' is no month: write it as 2026-11")]
+pub struct InvalidMonth(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Month {
+    type Err = InvalidMonth;
+
+    fn from_str(text: &str) -> Result<Self, InvalidMonth> {
         let read = || {
             let (year, month) = text.split_once('-')?;
             let is_plain = year.len() == 4 && month.len() == 2;
@@ -56,7 +61,7 @@ impl FromStr for Month {
             let year = year.parse().ok().filter(|year| (1970..9999).contains(year))?;
             is_plain.then_some(Self { year, month })
         };
-        read().ok_or_else(|| format!("'{text}' is no month: write it as 2026-11"))
+        read().ok_or_else(|| InvalidMonth(text.into()))
     }
 }
 

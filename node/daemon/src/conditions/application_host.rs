@@ -4,7 +4,7 @@ use alloy_primitives::Address;
 use sublet_api::types::{Condition, Severity};
 use sublet_engine::services::applications::{Applications, Exclusion};
 
-use super::condition;
+use super::{condition, warning};
 
 pub(super) fn of_application_host(host: &Applications, application: Address) -> Vec<Condition> {
     let mut all = Vec::new();
@@ -15,40 +15,24 @@ pub(super) fn of_application_host(host: &Applications, application: Address) -> 
     let (stall, exclusion) = (host.stalled_worker(), host.exclusion());
     // Workers that are down and steps that fail would only be the effects of these.
     let is_explained = !all.is_empty() || stall.is_some() || exclusion == Some(Exclusion::Expelled);
-    all.extend(stall.or_else(|| host.unsealed_group()).map(|what| {
-        condition(
-            Severity::Warning,
-            ("worker_stalled", ""),
-            what,
-            "this node keeps trying; if that lasts, tell the application's manager",
-        )
-    }));
+    let remedy = "this node keeps trying; if that lasts, tell the application's manager";
+    all.extend(warning("worker_stalled", stall.or_else(|| host.unsealed_group()), remedy));
     if !is_explained {
         all.extend(of_host_work(host));
     }
     all.extend(exclusion.map(|it| of_exclusion(it, application)));
-    all.extend(host.is_host_unpaid().then(|| {
-        let what = "epochs of this node's application keep ending early, and its contracts pay nothing more until one lasts its \
-                    whole time";
-        let remedy = format!("tell the application's manager, or leave: sublet infra leave {application}");
-        condition(Severity::Warning, ("host_unpaid", ""), what.to_owned(), remedy)
-    }));
-    all.extend(host.host_notice().map(|what| {
-        condition(
-            Severity::Warning,
-            ("host_notice", ""),
-            what,
-            format!("to leave before that: sublet infra leave {application}"),
-        )
-    }));
+    let unpaid = "epochs of this node's application keep ending early, and its contracts pay nothing more until one lasts its \
+                  whole time";
+    let remedy = format!("tell the application's manager, or leave: sublet infra leave {application}");
+    all.extend(warning("host_unpaid", host.is_host_unpaid().then_some(unpaid), remedy));
+    let remedy = format!("to leave before that: sublet infra leave {application}");
+    all.extend(warning("host_notice", host.host_notice(), remedy));
     all
 }
 
 fn of_host_work(host: &Applications) -> impl Iterator<Item = Condition> {
-    let down = host.down_worker().map(|what| {
-        let remedy = "sublet doctor; if this host is fine, tell the application's manager";
-        condition(Severity::Warning, ("worker_down", ""), what, remedy)
-    });
+    let remedy = "sublet doctor; if this host is fine, tell the application's manager";
+    let down = warning("worker_down", host.down_worker(), remedy);
     let failure = host
         .host_failure()
         .map(|what| condition(Severity::Problem, ("host_trouble", ""), what, "sublet doctor"));

@@ -4,8 +4,7 @@ use sublet_api::types::{Condition, Severity};
 use sublet_chain::{FeeHold, HeldBack};
 
 use super::condition;
-
-const WEI_PER_GWEI: u128 = 1_000_000_000;
+use crate::config::WEI_PER_GWEI;
 
 pub(super) fn of_held_back(held: &HeldBack) -> Condition {
     let gwei = |wei: u128| wei.div_ceil(WEI_PER_GWEI);

@@ -25,8 +25,13 @@ fn of_obstacle(Obstacle { extent, what, remedy }: Obstacle) -> Condition {
         Extent::Offer(series) => (Severity::Warning, "offer_blocked", series, "cannot be sold"),
         Extent::Units(series) => (Severity::Note, "offer_short", series, "cannot sell all of its units"),
     };
+    of_offer(severity, kind, series, &format!("{effect}: {what}"), remedy)
+}
+
+/// `what` continues the words "the offer SERIES".
+fn of_offer(severity: Severity, kind: &str, series: u64, what: &str, remedy: impl Into<String>) -> Condition {
     let series = format!("{series:016x}");
-    condition(severity, (kind, &series), format!("the offer {series} {effect}: {what}"), remedy)
+    condition(severity, (kind, &series), format!("the offer {series} {what}"), remedy)
 }
 
 /// Any peer can cause it, so it must stay a quiet note.
@@ -44,36 +49,28 @@ fn of_offers(provider: &Provider) -> Vec<Condition> {
             TRIAL_BOOT_FAILED => {
                 (Severity::Problem, reason, faults.remove(&series).unwrap_or_default(), RETRY)
             }
-            MARKET_V1 => (
-                Severity::Problem,
-                "offer_silent",
-                reason.to_owned(),
-                "sell on a current Market: docs/operating/updates.md",
-            ),
-            _ => (
-                Severity::Problem,
-                "offer_silent",
-                reason.to_owned(),
-                "sublet wallet deposit 10, or a smaller --bond",
-            ),
+            _ => {
+                let remedy = if reason == MARKET_V1 {
+                    "sell on a current Market: docs/operating/updates.md"
+                } else {
+                    "sublet wallet deposit 10, or a smaller --bond"
+                };
+                (Severity::Problem, "offer_silent", reason.to_owned(), remedy)
+            }
         };
         let series = format!("{series:016x}");
-        all.push(condition(
-            severity,
-            (kind, &series),
-            format!("buyers do not see the offer {series}: {why}"),
-            remedy,
+        let what = format!("buyers do not see the offer {series}: {why}");
+        all.push(condition(severity, (kind, series), what, remedy));
+    }
+    for (series, why) in faults {
+        all.push(of_offer(
+            Severity::Warning,
+            "image_withheld",
+            series,
+            &format!("leaves out an image: {why}"),
+            RETRY,
         ));
     }
-    all.extend(faults.into_iter().map(|(series, why)| {
-        let series = format!("{series:016x}");
-        condition(
-            Severity::Warning,
-            ("image_withheld", &series),
-            format!("the offer {series} leaves out an image: {why}"),
-            RETRY,
-        )
-    }));
     all
 }
 
@@ -83,8 +80,7 @@ fn of_pause(series: u64, pause: &Pause) -> Condition {
     } else {
         (Severity::Problem, "offer_paused")
     };
-    let series = format!("{series:016x}");
-    condition(severity, (kind, &series), format!("the offer {series} is paused: {pause}"), pause.remedy())
+    of_offer(severity, kind, series, &format!("is paused: {pause}"), pause.remedy())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use sublet_attestation::{MinimumTcb, Tcb, Trust};
 
 use super::{
     ProviderConfig,
-    problem::{Problem, wrong},
+    problem::{Problem, is_http, wrong},
 };
 
 /// `[confidential]`
@@ -64,7 +64,7 @@ impl Default for ConfidentialConfig {
 
 impl ConfidentialConfig {
     pub(super) fn check(&self, provider: Option<&ProviderConfig>) -> Result<(), Problem> {
-        if !reqwest::Url::parse(&self.key_service).is_ok_and(|url| matches!(url.scheme(), "http" | "https")) {
+        if !is_http(&self.key_service) {
             return wrong("confidential.key_service", "is no URL, for example \"https://kdsintf.amd.com\"");
         }
         let is_untried = |provider: &ProviderConfig| {

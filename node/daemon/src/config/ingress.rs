@@ -15,7 +15,7 @@ use sublet_engine::{
 };
 use sublet_market::{function::FUNCTIONS, is_host, ports::MAX_PUBLISHED, route};
 
-use super::problem::{Problem, number};
+use super::problem::{Problem, number, wrong};
 
 /// `[provider.ingress]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -33,7 +33,6 @@ pub struct IngressConfig {
     #[serde(default = "default_per_machine")]
     pub per_machine: usize,
     /// Subdomains for HTTP.
-    #[serde(default)]
     pub http: Option<HttpIngressConfig>,
 }
 
@@ -48,11 +47,9 @@ pub struct HttpIngressConfig {
     #[schemars(extend("format" = "IP address and port"))]
     pub listen: SocketAddr,
     /// A PEM file with the certificate chain for `*.DOMAIN`. Without it and without `acme`, TLS is off.
-    #[serde(default)]
     #[schemars(extend("format" = "path"))]
     pub certificate: Option<PathBuf>,
     /// A PEM file with the certificate's private key.
-    #[serde(default)]
     #[schemars(extend("format" = "path"))]
     pub key: Option<PathBuf>,
     /// How many addresses this host serves, unpaid, as a gateway for other providers' machines.
@@ -66,7 +63,6 @@ pub struct HttpIngressConfig {
     #[schemars(extend("format" = "host name"))]
     pub blocked_names: Vec<String>,
     /// Certificates from an ACME authority, for buyers' domains and for all names that `certificate` does not cover.
-    #[serde(default)]
     pub acme: Option<AcmeConfig>,
 }
 
@@ -82,15 +78,12 @@ pub struct AcmeConfig {
     #[schemars(extend("format" = "URL"))]
     pub directory: String,
     /// The contact address that is given to the authority when the account is created.
-    #[serde(default)]
     pub email: Option<String>,
     /// A PEM certificate by which a private authority's directory is trusted.
-    #[serde(default)]
     #[schemars(extend("format" = "path"))]
     pub root_certificate: Option<PathBuf>,
     /// The DNS server that is asked for the TXT records of buyers' domains, such as `"127.0.0.1:53"`. Without it, the
     /// system's is asked.
-    #[serde(default)]
     #[schemars(extend("format" = "IP address and port"))]
     pub dns_server: Option<SocketAddr>,
 }
@@ -127,7 +120,6 @@ impl IngressConfig {
     }
 
     pub(super) fn check(&self) -> Result<(), Problem> {
-        let wrong = |key, problem: &str| Err((key, problem.to_owned()));
         if !is_host(&self.host) {
             return wrong(
                 "provider.ingress.host",
@@ -168,7 +160,7 @@ impl IngressConfig {
         }
         if !reqwest::Url::parse(&acme.directory).is_ok_and(|url| url.scheme() == "https") {
             let problem = format!("must be an HTTPS address, for example \"{}\"", lets_encrypt());
-            return wrong("provider.ingress.http.acme.directory", &problem);
+            return wrong("provider.ingress.http.acme.directory", problem);
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     human,
-    problem::{Problem, is_http, time, wrong},
+    problem::{HOUR, Problem, SECOND, is_http, time, wrong},
 };
 
 /// `[notify]`
@@ -48,7 +48,6 @@ impl NotifySection {
             let problem = "must be an HTTP URL, for example \"https://hooks.example.org/sublet\"";
             return wrong("notify.webhook", problem);
         }
-        let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3_600));
-        time("notify.every", self.every, second, hour, 15 * second)
+        time("notify.every", self.every, SECOND, HOUR, 15 * SECOND)
     }
 }

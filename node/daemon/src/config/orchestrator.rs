@@ -20,7 +20,6 @@ pub struct OrchestratorConfig {
     #[schemars(with = "BTreeMap<String, u32>", extend("format" = "resources"))]
     pub capacity: Resources,
     /// An HTTP gateway for images with `ipfs://` addresses, such as `"https://ipfs.example.org"`.
-    #[serde(default)]
     #[schemars(extend("format" = "URL"))]
     pub ipfs_gateway: Option<String>,
     /// Host traits beyond those that the backend reports, for specifications that require them: `["region=eu"]`.

@@ -8,6 +8,22 @@ use toml::{Table, Value};
 /// Variables with this prefix are keys of the configuration; `__` separates sections.
 const PREFIX: &str = "SUBLET__";
 
+const EXAMPLE: &str = "for example --set chain.rpc_url=http://127.0.0.1:8545";
+
+/// Why an override cannot be read or applied. Each variant has the text at fault.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OverrideError {
+    /// The flag has no value.
+    #[error("'{0}' has no '=': {EXAMPLE}")]
+    NoValue(String),
+    /// A part of the key is empty.
+    #[error("'{0}' is not a key: {EXAMPLE}")]
+    InvalidKey(String),
+    /// The key leads through a value.
+    #[error("'{0}' is a value, not a section")]
+    NotASection(String),
+}
+
 /// One value that replaces or adds to what the file says.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Override {
@@ -22,12 +38,11 @@ impl Override {
     ///
     /// # Errors
     /// A text without `=` or with an empty key.
-    pub fn from_flag(text: &str) -> Result<Self, String> {
-        let example = "for example --set chain.rpc_url=http://127.0.0.1:8545";
-        let (key, value) = text.split_once('=').ok_or_else(|| format!("'{text}' has no '=': {example}"))?;
+    pub fn from_flag(text: &str) -> Result<Self, OverrideError> {
+        let (key, value) = text.split_once('=').ok_or_else(|| OverrideError::NoValue(text.into()))?;
         let path: Vec<String> = key.trim().split('.').map(ToOwned::to_owned).collect();
         if path.iter().any(String::is_empty) {
-            return Err(format!("'{key}' is not a key: {example}"));
+            return Err(OverrideError::InvalidKey(key.into()));
         }
         Ok(Self { source: format!("--set {}", key.trim()), path, value: read(value) })
     }
@@ -55,12 +70,12 @@ impl Override {
     }
 
     /// Puts the value into the table; sections are made as needed.
-    pub(super) fn apply(&self, table: &mut Table) -> Result<(), String> {
+    pub(super) fn apply(&self, table: &mut Table) -> Result<(), OverrideError> {
         let Some((key, sections)) = self.path.split_last() else { return Ok(()) };
         let mut table = table;
         for section in sections {
             let entry = table.entry(section.as_str()).or_insert_with(|| Value::Table(Table::new()));
-            table = entry.as_table_mut().ok_or_else(|| format!("'{section}' is a value, not a section"))?;
+            table = entry.as_table_mut().ok_or_else(|| OverrideError::NotASection(section.clone()))?;
         }
         if let Some(other) = super::legacy::other_name(sections, key) {
             table.remove(other);
@@ -118,11 +133,11 @@ mod tests {
     #[test]
     fn nonsense_is_refused_with_an_example() {
         for text in ["chain.rpc_url", "=1", ".poll=1", "chain..poll=1"] {
-            let said = Override::from_flag(text).unwrap_err();
+            let said = Override::from_flag(text).unwrap_err().to_string();
             assert!(said.contains("--set chain.rpc_url="), "{said}");
         }
         let one = Override::from_flag("chain.poll.x=1").unwrap();
         let mut table = toml::from_str("[chain]\npoll = \"1s\"\n").unwrap();
-        assert!(one.apply(&mut table).unwrap_err().contains("'poll' is a value"));
+        assert!(one.apply(&mut table).unwrap_err().to_string().contains("'poll' is a value"));
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use toml::de::{DeTable, DeValue, Error};
 
-use super::{Config, ConfigError, Override, legacy};
+use super::{Config, ConfigError, Override, legacy, problem::Problem};
 
 impl Config {
     /// Parses and checks `text`, which came from `path`.
@@ -15,7 +15,7 @@ impl Config {
     pub(super) fn parse_with(path: &Path, text: &str, overrides: &[Override]) -> Result<Self, ConfigError> {
         let mut table: toml::Table = toml::from_str(text).map_err(|error| in_file(path, text, &error))?;
         for one in overrides {
-            one.apply(&mut table).map_err(|problem| in_override(one, problem))?;
+            one.apply(&mut table).map_err(|error| in_override(one, error.to_string()))?;
         }
         let had_unused = legacy::remove_unused(&mut table).map_err(|error| ConfigError::Value {
             path: path.into(),
@@ -28,7 +28,7 @@ impl Config {
         } else {
             table.try_into().map_err(|error| blame(path, text, overrides, &error))?
         };
-        config.check(path).map_err(|error| blame_value(overrides, error))?;
+        config.check().map_err(|problem| blame_value(path, overrides, problem))?;
         Ok(config)
     }
 }
@@ -49,14 +49,12 @@ fn blame(path: &Path, text: &str, overrides: &[Override], error: &Error) -> Conf
     }
 }
 
-/// A check speaks of the file, also where an override has given the value.
-fn blame_value(overrides: &[Override], error: ConfigError) -> ConfigError {
-    if let ConfigError::Value { key, problem, .. } = &error
-        && let Some(one) = overrides.iter().rfind(|one| one.sets(key))
-    {
-        return in_override(one, format!("{key} {problem}"));
+/// Blames the override that has set a wrong value, or else the file.
+fn blame_value(path: &Path, overrides: &[Override], (key, problem): Problem) -> ConfigError {
+    match overrides.iter().rfind(|one| one.sets(key)) {
+        Some(one) => in_override(one, format!("{key} {problem}")),
+        None => ConfigError::Value { path: path.into(), key, problem },
     }
-    error
 }
 
 /// The dotted key of an error in a table. `toml` gives it only in the error's last line, and an unknown key in the message.

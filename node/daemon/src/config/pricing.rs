@@ -5,18 +5,13 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::provider::{CatalogPricing, FeedSettings, PolicySettings};
+use sublet_engine::provider::{CatalogPricing, FeedSettings};
 use sublet_market::{availability::idle::IdleLimits, pricing::feed::JumpLimits};
 
 use super::{
-    Config, ProviderConfig, human,
-    problem::{Problem, number, time, wrong},
+    human,
+    problem::{DAY, HOUR, MINUTE, Problem, SECOND, number, time, wrong},
 };
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3_600);
-const DAY: Duration = Duration::from_secs(86_400);
 
 /// `[price_feed]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -67,6 +62,11 @@ impl PriceFeedConfig {
         time("price_feed.jump_window", self.jump_window, MINUTE, DAY, 15 * MINUTE)?;
         time("price_feed.poll", self.poll, SECOND, 10 * MINUTE, 30 * SECOND)
     }
+
+    pub(super) fn settings(&self) -> FeedSettings {
+        let jumps = JumpLimits { percent: self.max_jump_percent, window: self.jump_window.as_secs() };
+        FeedSettings { address: self.address, poll: self.poll, max_age: self.max_age, jumps }
+    }
 }
 
 /// `[provider.idle]`
@@ -91,6 +91,10 @@ impl IdleConfig {
     pub(super) fn check(&self) -> Result<(), Problem> {
         number("provider.idle.max_load_percent", self.max_load_percent, 1, 99, 10)?;
         time("provider.idle.after", self.after, MINUTE, DAY, 5 * MINUTE)
+    }
+
+    pub(super) fn limits(&self) -> IdleLimits {
+        IdleLimits { load_percent: self.max_load_percent, after: self.after.as_secs() }
     }
 }
 
@@ -125,22 +129,9 @@ impl GeneratedOffersConfig {
     pub(super) fn check(&self) -> Result<(), Problem> {
         number("provider.generated_offers.ceiling_percent", self.ceiling_percent, 100, 10_000, 200)
     }
-}
 
-impl Config {
-    pub(super) fn policies(&self, section: &ProviderConfig) -> PolicySettings {
-        let PriceFeedConfig { address, max_age, max_jump_percent: percent, jump_window, poll } =
-            self.price_feed;
-        let jumps = JumpLimits { percent, window: jump_window.as_secs() };
-        let idle =
-            IdleLimits { load_percent: section.idle.max_load_percent, after: section.idle.after.as_secs() };
-        let is_in_dollars = section.aws.iter().flat_map(|aws| &aws.selling).any(|it| it.follows_feed());
-        let GeneratedOffersConfig { price, ceiling_percent } = section.generated_offers;
-        let ceiling_percent = (price == GeneratedPrice::Auto).then_some(ceiling_percent);
-        PolicySettings {
-            feed: FeedSettings { address, poll, max_age, jumps },
-            idle: section.hypervisor.is_some().then_some(idle),
-            catalog: CatalogPricing { is_in_dollars, ceiling_percent },
-        }
+    pub(super) fn pricing(&self, is_in_dollars: bool) -> CatalogPricing {
+        let ceiling_percent = (self.price == GeneratedPrice::Auto).then_some(self.ceiling_percent);
+        CatalogPricing { is_in_dollars, ceiling_percent }
     }
 }

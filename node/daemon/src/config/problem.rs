@@ -6,6 +6,13 @@ use reqwest::Url;
 
 use super::human;
 
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
+pub(super) const HOUR: Duration = Duration::from_secs(3_600);
+pub(super) const DAY: Duration = Duration::from_secs(86_400);
+/// The maximum of durations for which operators write a large value to mean "never": ten years.
+pub(super) const LONGEST: Duration = Duration::from_secs(315_576_000);
+
 /// A key and what is wrong with its value.
 pub(super) type Problem = (&'static str, String);
 

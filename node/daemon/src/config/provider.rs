@@ -2,129 +2,157 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
+use alloy_primitives::keccak256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter_hypervisor::HypervisorSection;
 use sublet_adapter_incus::IncusConfig;
 use sublet_aws_settings::AwsConfig;
+use sublet_base::home::Home;
+use sublet_engine::provider::{PolicySettings, ProviderSettings, TrialBootSettings};
 use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
 
 use super::{
-    GeneratedOffersConfig, IdleConfig, human, ingress::IngressConfig, overflow::OverflowConfig,
+    GeneratedOffersConfig, IdleConfig, MarketConfig, PriceFeedConfig, human,
+    ingress::IngressConfig,
+    overflow::OverflowConfig,
+    problem::{HOUR, LONGEST, MINUTE, Problem, SECOND, number, time, wrong},
     storage::StorageConfig,
 };
 
 /// `[provider]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct ProviderConfig {
     /// How long capacity and bond are held for an accepted bid; `5s` to `5m`. It is extended to two blocks plus 10 s if
     /// that is longer.
-    #[serde(default = "default_settle_within", with = "human")]
+    #[serde(with = "human")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub settle_within: Duration,
     /// The node claims once pay for this much time is older than the Market's `HOLD`; at least `1s`. Each claim costs
     /// gas, so leases that have reached a quarter of the threshold join the same transaction.
-    #[serde(default = "default_claim_every", with = "human")]
+    #[serde(with = "human")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub claim_every: Duration,
     /// Minimum amount of a claim. Unclaimed pay is paid out when the lease ends.
     ///
     /// The field holds base units.
-    #[serde(default, with = "ctk")]
+    #[serde(with = "ctk")]
     #[schemars(with = "String", extend("format" = "amount"))]
     pub claim_at_least: u128,
     /// How long a buyer that let an accept lapse must wait for another. It doubles with each further lapse, up to an
     /// hour, and applies to both the buyer's account and its node.
-    #[serde(default = "default_backoff", with = "human")]
+    #[serde(with = "human")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub backoff: Duration,
     /// Minimum reputation points of a buyer.
-    #[serde(default)]
     pub min_buyer_points: u64,
     /// `{ claims, issuers }`: the claims that a buyer's credentials must contain, and the DIDs of the trusted issuers.
     /// See `docs/trust/credentials.md`.
-    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    #[serde(skip_serializing_if = "Requirements::is_empty")]
     #[schemars(with = "BTreeMap<String, Vec<String>>")]
     pub require: Requirements,
     /// The share of unleased capacity that may be held, pending settlement, for buyers without points or a lease here;
     /// 1 to 100. See `docs/design/trading.md#capacity-holds`.
-    #[serde(default = "default_unknown_buyers_percent")]
     pub unknown_buyers_percent: u8,
     /// Whether this node settles its accepts for buyers without points or a lease here itself, and pays the gas.
     /// Otherwise they settle, or let the accept lapse. See `docs/reference/protocols.md#mandates`.
-    #[serde(default = "default_settle_for_unknown")]
     pub settle_for_unknown: bool,
     /// Whether validators, and accounts that could pay for ten minutes of a free unit, may test its size. Trials run
     /// one at a time, for a minute each, and use at most a tenth of one unit's time. See `docs/trust/uptime.md`.
-    #[serde(default = "default_trials")]
     pub trials: bool,
     /// Whether each image must pass a trial boot and login before it is sold.
-    #[serde(default = "default_trial_boot")]
     pub trial_boot: bool,
     /// Whether this node answers bids in its book with a quote. A quote is non-binding and reserves nothing. Without
     /// quotes, a buyer that has not received this node's offers cannot find them. See
     /// `docs/reference/protocols.md#quotes`.
-    #[serde(default = "default_answer_bids")]
     pub answer_bids: bool,
     /// Maximum discount on an offer's price when quoting against the best competing offer in the book; at most 90. The
     /// quoted rate is one base unit below that offer, and never below the discounted price.
-    #[serde(default)]
     pub discount_percent: u8,
     /// How long machines keep running while the node sees no new block; at least `10s`. They are then stopped, keep
     /// their disks, and restart at the next block. `max_blind` is an alias, and a file may set only one of the two.
-    #[serde(default = "default_max_offline", with = "human", alias = "max_blind")]
+    #[serde(with = "human", alias = "max_blind")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub max_offline: Duration,
     /// How long a machine's disk is kept after its lease ends, for a later lease of the same buyer
     /// (`sublet lease revive`); `"0s"` keeps none. Offers show it as the trait `disk-kept=3600s`. Kept disks are
     /// deleted, oldest first, when machines need the space. On AWS, disks are kept only with `provider.aws.keep_disks`.
-    #[serde(default = "default_keep_disk_for", with = "human")]
+    #[serde(with = "human")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub keep_disk_for: Duration,
     /// The maintenance window: how long buyers wait for their machines after `sublet provider drain`, once a day; at
     /// most `1h`, or `"0s"` for none. Offers posted afterwards state it.
-    #[serde(default = "default_maintenance", with = "human")]
+    #[serde(with = "human")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub maintenance: Duration,
     /// How many memory snapshots of stock images a QEMU host keeps for warm starts; 0 turns them off.
-    #[serde(default = "default_warm_starts")]
     pub warm_starts: usize,
     /// Whether `[provider.aws]` launches instances with AMD SEV-SNP. Buyers cannot attest them. See
     /// `docs/providing/aws.md`.
-    #[serde(default)]
     pub aws_sev_snp: bool,
     /// When the host counts as idle, for offers posted with `--when-idle`. See `docs/providing/pricing.md`.
-    #[serde(default)]
     pub idle: IdleConfig,
     /// The prices of the offers that `[provider.aws.selling]` generates. See `docs/providing/pricing.md`.
-    #[serde(default)]
     pub generated_offers: GeneratedOffersConfig,
     /// Public ports and names for machines whose buyers request them. See `docs/providing/linux-host.md`.
-    #[serde(default)]
     pub ingress: Option<IngressConfig>,
     /// Resells other providers' machines once this host is full. See `docs/providing/linux-host.md`.
-    #[serde(default)]
     pub overflow: Option<OverflowConfig>,
     /// Where sold storage is kept. With this section, a provider needs no backend for machines. See
     /// `docs/workloads/storage.md`.
-    #[serde(default)]
     pub storage: Option<StorageConfig>,
     /// For a host that is itself an AWS spot instance: an interruption notice drains the host. See
     /// `docs/workloads/migration.md`. Requires the `aws` feature of the `sublet` crate.
-    #[serde(default)]
     pub spot_host: Option<crate::spot_host::SpotHostConfig>,
     /// Sells QEMU machines on this host. See `docs/providing/linux-host.md`.
-    #[serde(default)]
     pub hypervisor: Option<HypervisorSection>,
     /// Sells machines on an Incus or LXD server or cluster. See `docs/providing/incus.md`.
-    #[serde(default)]
     pub incus: Option<IncusConfig>,
     /// Sells instances from an AWS account. See `docs/providing/aws.md`. Requires the `aws` feature of the `sublet`
     /// crate. A key `provider` with an address is accepted but unused: the node key and the market identify machines.
-    #[serde(default)]
     pub aws: Option<AwsConfig>,
+}
+
+impl Default for ProviderConfig {
+    fn default() -> Self {
+        Self {
+            // Two blocks of a chain that makes one in ten seconds, and a margin: it costs the buyer nothing.
+            settle_within: 30 * SECOND,
+            claim_every: HOUR,
+            claim_at_least: 0,
+            backoff: 5 * MINUTE,
+            min_buyer_points: 0,
+            require: Requirements::default(),
+            unknown_buyers_percent: 50,
+            // An accept that its buyer may settle or not is an option that costs nobody but the provider.
+            settle_for_unknown: true,
+            trials: true,
+            trial_boot: true,
+            // A quote costs a message and binds nobody.
+            answer_bids: true,
+            discount_percent: 0,
+            // Longer than most RPC outages. Each lease that ends meanwhile may run unpaid for this long.
+            max_offline: 30 * MINUTE,
+            // Long enough to notice that a lease has ended and to take another.
+            keep_disk_for: HOUR,
+            // Enough for a restart of the host.
+            maintenance: 10 * MINUTE,
+            // Two images in three sizes, at some hundred MiB each.
+            warm_starts: 6,
+            aws_sev_snp: false,
+            idle: IdleConfig::default(),
+            generated_offers: GeneratedOffersConfig::default(),
+            ingress: None,
+            overflow: None,
+            storage: None,
+            spot_host: None,
+            hypervisor: None,
+            incus: None,
+            aws: None,
+        }
+    }
 }
 
 impl ProviderConfig {
@@ -151,64 +179,90 @@ impl ProviderConfig {
         }
     }
 
-    pub(super) fn backends(&self) -> usize {
-        usize::from(self.hypervisor.is_some())
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        let backends = usize::from(self.hypervisor.is_some())
             + usize::from(self.incus.is_some())
-            + usize::from(self.aws.is_some())
+            + usize::from(self.aws.is_some());
+        if backends > 1 || (backends == 0 && self.storage.is_none()) {
+            return wrong(
+                "provider",
+                "needs one backend: [provider.hypervisor], [provider.incus] or [provider.aws]; or only [provider.storage]",
+            );
+        }
+        time("provider.settle_within", self.settle_within, 5 * SECOND, 300 * SECOND, 30 * SECOND)?;
+        time("provider.claim_every", self.claim_every, SECOND, LONGEST, HOUR)?;
+        time("provider.backoff", self.backoff, Duration::ZERO, LONGEST, 300 * SECOND)?;
+        number("provider.unknown_buyers_percent", self.unknown_buyers_percent, 1, 100, 50)?;
+        self.require.check().or_else(|error| wrong("provider.require", format!("cannot be met: {error}")))?;
+        number("provider.discount_percent", self.discount_percent, 0, 90, 10)?;
+        time("provider.max_offline", self.max_offline, 10 * SECOND, LONGEST, 1_800 * SECOND)?;
+        time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, LONGEST, HOUR)?;
+        time("provider.maintenance", self.maintenance, Duration::ZERO, HOUR, 600 * SECOND)?;
+        self.idle.check()?;
+        self.generated_offers.check()?;
+        self.ingress.as_ref().map_or(Ok(()), IngressConfig::check)?;
+        self.overflow.as_ref().map_or(Ok(()), OverflowConfig::check)?;
+        let refused =
+            |key| move |error: sublet_adapter::AdapterError| (key, format!("cannot be used: {error}"));
+        if let Some(hypervisor) = &self.hypervisor {
+            hypervisor.validate().map_err(refused("provider.hypervisor"))?;
+        }
+        if let Some(incus) = &self.incus {
+            incus.validate().map_err(refused("provider.incus"))?;
+        }
+        let metadata_url = self.spot_host.as_ref().and_then(|host| host.metadata_url.as_deref());
+        if metadata_url.is_some_and(|url| url.parse::<hyper::Uri>().is_err()) {
+            return wrong(
+                "provider.spot_host.metadata_url",
+                "is no address: write one like http://169.254.169.254",
+            );
+        }
+        if let Some(aws) = &self.aws {
+            aws.validate().map_err(refused("provider.aws"))?;
+        }
+        Ok(())
     }
-}
 
-/// Two blocks of a chain that makes one in ten seconds, and a margin: it costs the buyer nothing.
-fn default_settle_within() -> Duration {
-    Duration::from_secs(30)
-}
+    /// The provider engine's settings.
+    pub(crate) fn settings(
+        &self,
+        market: &MarketConfig,
+        feed: &PriceFeedConfig,
+        home: &Home,
+    ) -> ProviderSettings {
+        ProviderSettings {
+            floor: market.floor,
+            offer_lifetime: market.offer_lifetime,
+            settle_within: self.settle_within,
+            claim_every: self.claim_every,
+            claim_at_least: self.claim_at_least,
+            backoff: self.backoff,
+            min_buyer_points: self.min_buyer_points,
+            unknown_buyers_percent: self.unknown_buyers_percent,
+            settle_for_unknown: self.settle_for_unknown,
+            trials: self.trials,
+            trial_boot: self.trial_boot.then(|| self.trial_boot_settings(home)),
+            discount_percent: self.discount_percent,
+            max_offline: self.max_offline,
+            keep_disk_for: self.keep_disk_for,
+            maintenance: self.maintenance,
+            ingress: self.ingress.as_ref().and_then(IngressConfig::settings),
+            policies: self.policies(feed),
+        }
+    }
 
-fn default_unknown_buyers_percent() -> u8 {
-    50
-}
+    fn trial_boot_settings(&self, home: &Home) -> TrialBootSettings {
+        let logs_in = self.aws.as_ref().is_none_or(|aws| aws.ready == sublet_aws_settings::Ready::Ssh);
+        let configuration = keccak256(format!("{:?}", (&self.hypervisor, &self.incus, &self.aws)));
+        TrialBootSettings { configuration, logs_in, home: home.clone() }
+    }
 
-/// An accept that its buyer may settle or not is an option that costs nobody but the provider.
-fn default_settle_for_unknown() -> bool {
-    true
-}
-
-fn default_trial_boot() -> bool {
-    true
-}
-
-/// Two images in three sizes, at some hundred MiB each.
-fn default_warm_starts() -> usize {
-    6
-}
-
-fn default_trials() -> bool {
-    true
-}
-
-fn default_claim_every() -> Duration {
-    Duration::from_secs(3600)
-}
-
-fn default_backoff() -> Duration {
-    Duration::from_secs(300)
-}
-
-/// A quote costs a message and binds nobody.
-fn default_answer_bids() -> bool {
-    true
-}
-
-/// Longer than RPC outages usually are; what is at stake is this much unpaid work for each lease that ends meanwhile.
-fn default_max_offline() -> Duration {
-    Duration::from_secs(1800)
-}
-
-/// Enough for a restart of the host.
-fn default_maintenance() -> Duration {
-    Duration::from_secs(600)
-}
-
-/// Long enough to notice that a lease has ended and to take another.
-fn default_keep_disk_for() -> Duration {
-    Duration::from_secs(3600)
+    fn policies(&self, feed: &PriceFeedConfig) -> PolicySettings {
+        let is_in_dollars = self.aws.iter().flat_map(|aws| &aws.selling).any(|it| it.follows_feed());
+        PolicySettings {
+            feed: feed.settings(),
+            idle: self.hypervisor.is_some().then(|| self.idle.limits()),
+            catalog: self.generated_offers.pricing(is_in_dollars),
+        }
+    }
 }

@@ -8,7 +8,7 @@ use sublet_p2p::{Choice, RelayLimits, RouterSettings};
 
 use super::{
     human,
-    problem::{Problem, number, time},
+    problem::{DAY, MINUTE, Problem, number, time},
 };
 
 const BYTES_PER_MEGABIT: u32 = 125_000;
@@ -60,8 +60,7 @@ impl RelaySection {
         number("p2p.relay.max_circuits", self.max_circuits, 0, 100_000, 64)?;
         number("p2p.relay.circuit_mib", self.circuit_mib, 1, 1_000_000, 64)?;
         number("p2p.relay.max_mbps", self.max_mbps, 1, 10_000, 100)?;
-        let (minute, day) = (Duration::from_secs(60), Duration::from_secs(86_400));
-        time("p2p.relay.circuit_limit", self.circuit_limit, minute, day, 30 * minute)
+        time("p2p.relay.circuit_limit", self.circuit_limit, MINUTE, DAY, 30 * MINUTE)
     }
 
     /// The same as the network takes it, with `p2p.upnp`.

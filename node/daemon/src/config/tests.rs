@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use sublet_market::Shard;
+
 use super::*;
 
 fn parse(text: &str) -> Result<Config, ConfigError> {

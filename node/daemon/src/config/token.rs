@@ -6,7 +6,7 @@ use sublet_base::text_file;
 use sublet_chain::Deployment;
 use toml::{Table, Value};
 
-use super::{Config, Override, default_deployment};
+use super::{Config, Override, chain::default_deployment};
 
 impl Config {
     /// From now on, this process writes and reads amounts in the token of the home's market. Where there is no home,

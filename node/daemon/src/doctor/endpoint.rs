@@ -3,10 +3,9 @@
 use sublet_chain::{ChainError, EndpointProbe, Finality, Preset};
 
 use super::{Finding, Verdict};
-use crate::config::ChainConfig;
+use crate::config::{ChainConfig, WEI_PER_GWEI};
 
 const PART: &str = "endpoint";
-const WEI_PER_GWEI: u128 = 1_000_000_000;
 /// With narrower ranges, a day of history takes thousands of requests.
 const NARROW_RANGE: u64 = 100;
 /// Offers usually give a machine five minutes to start; the confirmations should leave it most of them. Milliseconds.

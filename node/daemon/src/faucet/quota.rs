@@ -1,15 +1,14 @@
 //! The faucet's limits. Accounts are free and IP addresses are cheap, so only the total bounds what it can lose.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
+use sublet_base::reach::customer;
 use sublet_market::amount::format_duration;
 
 /// Seconds for which a gift counts.
 const DAY: u64 = 86_400;
-/// One subscriber usually has an IPv6 network of 56 bits.
-const IPV6_NETWORK: u128 = u128::MAX << 72;
 
 /// Gifts within any 24 hours. An account gets one.
 #[derive(Debug, Clone, Copy)]
@@ -47,10 +46,7 @@ impl Quota {
         now: u64,
         limits: Limits,
     ) -> Result<(), Exhausted> {
-        let client = match client.to_canonical() {
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_NETWORK).into(),
-            address => address,
-        };
+        let client = customer(client);
         self.0.retain(|gift| gift.at.saturating_add(DAY) > now);
         let check = |whose, limit: usize, counts: &dyn Fn(&&Gift) -> bool| {
             let blocking = self.0.iter().rev().filter(counts).nth(limit.saturating_sub(1));

@@ -9,10 +9,10 @@ use sublet_api::addresses::{AddressInfo, AddressRequest, DnsRecord};
 use sublet_market::route::{self, Route};
 use sublet_store::{PublicAddress, Purchase};
 
-use super::error::ApiError;
+use super::error::Reply;
 use crate::state::ApiState;
 
-pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<AddressInfo>>, ApiError> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<AddressInfo>> {
     Ok(Json(state.services.addresses.all()?.into_iter().map(|address| info(&state, address)).collect()))
 }
 
@@ -20,7 +20,7 @@ pub(super) async fn add(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<AddressRequest>,
-) -> Result<Json<AddressInfo>, ApiError> {
+) -> Reply<AddressInfo> {
     let name =
         state.core.store.get::<Purchase>(id.as_slice())?.and_then(|purchase| purchase.manifest.hostname);
     let name = name.unwrap_or_else(|| format!("machine-{}", hex::encode(&id[..4])));
@@ -38,7 +38,7 @@ pub(super) async fn add(
 pub(super) async fn remove(
     State(state): State<ApiState>,
     Path(name): Path<String>,
-) -> Result<Json<Vec<AddressInfo>>, ApiError> {
+) -> Reply<Vec<AddressInfo>> {
     state.services.addresses.remove(&name).await?;
     list(State(state)).await
 }

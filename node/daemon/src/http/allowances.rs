@@ -7,7 +7,7 @@ use axum::{
     Extension, Json,
     extract::{Request, State},
     middleware::Next,
-    response::{IntoResponse as _, Response},
+    response::Response,
 };
 use sublet_api::{
     endpoints::{self as api, Description},
@@ -17,7 +17,7 @@ use sublet_api::{
 use sublet_engine::ledger::Allowance;
 use sublet_store::Purchase;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
 /// Present in the requests of such a token.
@@ -56,26 +56,18 @@ pub(super) async fn only_own(
     capped: Capped,
     request: Request,
     next: Next,
-) -> Response {
+) -> Result<Response, ApiError> {
     if let Some((allowance, id)) = capped.zip(request.uri().path().split('/').nth(3)) {
         let found =
-            id.parse::<B256>().map_or(Ok(None), |id| state.core.store.find::<Purchase>(id.as_slice()));
-        match found {
-            Ok(Some(purchase)) if allowance.covers(&purchase.policy.labels) => {}
-            Ok(_) => {
-                return ApiError::not_found("this token has no such bid or lease: see GET /v1/bids")
-                    .into_response();
-            }
-            Err(error) => return ApiError::from(error).into_response(),
+            id.parse::<B256>().map_or(Ok(None), |id| state.core.store.find::<Purchase>(id.as_slice()))?;
+        if !found.is_some_and(|purchase| allowance.covers(&purchase.policy.labels)) {
+            return Err(ApiError::not_found("this token has no such bid or lease: see GET /v1/bids"));
         }
     }
-    next.run(request).await
+    Ok(next.run(request).await)
 }
 
-pub(super) async fn show(
-    State(state): State<ApiState>,
-    capped: Capped,
-) -> Result<Json<AllowanceInfo>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>, capped: Capped) -> Reply<AllowanceInfo> {
     let allowance = capped.ok_or_else(|| {
         ApiError::not_found(
             "this token has no budget: make one with `sublet token create --scope trade --budget AMOUNT`",

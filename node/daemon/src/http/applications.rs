@@ -11,10 +11,13 @@ use sublet_api::{
 };
 use sublet_chain::{Application, Proposal};
 
-use super::{error::ApiError, wallet::transactions};
+use super::{
+    error::{ApiError, Reply},
+    wallet::transactions,
+};
 use crate::{applications, state::ApiState};
 
-pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ApplicationInfo>>, ApiError> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<ApplicationInfo>> {
     let chain = &state.core.chain;
     // A network without these contracts has no applications.
     if !chain.deployment().companions.contains_key("treasury") {
@@ -26,7 +29,7 @@ pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<Appli
 pub(super) async fn show(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
-) -> Result<Json<ApplicationStatus>, ApiError> {
+) -> Reply<ApplicationStatus> {
     let application = state.core.chain.application(address).await?;
     Ok(Json(applications::status(&state.core.chain, &application).await?))
 }
@@ -35,7 +38,7 @@ pub(super) async fn vote(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
     Json(body): Json<CastVote>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Reply<Vec<Transaction>> {
     let (application, proposal) = proposal(&state, address, &body.proposal).await?;
     let order = applications::vote(&application, &proposal, body.choice);
     Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
@@ -44,19 +47,19 @@ pub(super) async fn vote(
 pub(super) async fn execute(
     State(state): State<ApiState>,
     Path((address, id)): Path<(Address, String)>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Reply<Vec<Transaction>> {
     let (application, proposal) = proposal(&state, address, &id).await?;
     let now = applications::state_of(&application, proposal.id).await?;
     let (order, _) = applications::carry_out(&application, proposal, now).ok_or_else(|| {
-        ApiError::invalid(&format!("the proposal is {now}: only one that has won can be carried out"))
+        ApiError::invalid(format!("the proposal is {now}: only one that has won can be carried out"))
     })?;
     Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
 }
 
 async fn proposal(state: &ApiState, address: Address, id: &str) -> Result<(Application, Proposal), ApiError> {
     let application = state.core.chain.application(address).await?;
-    let found = applications::proposals_by_id(&application).await?.remove(id);
+    let found = application.proposals().await?.into_iter().find(|one| applications::shown_id(one.id) == id);
     let proposal = found
-        .ok_or_else(|| ApiError::not_found(&format!("there is no proposal {id}: see its application")))?;
+        .ok_or_else(|| ApiError::not_found(format!("there is no proposal {id}: see its application")))?;
     Ok((application, proposal))
 }

@@ -21,7 +21,7 @@ use sublet_store::{Decline, Purchase};
 
 use super::{
     allowances::Capped,
-    error::{ApiError, to_its_end},
+    error::{ApiError, Reply, to_its_end},
     legacy::BidBody,
     parts::part,
 };
@@ -43,13 +43,10 @@ pub(super) async fn list(
     Ok(part(&uri, wanted.limit, wanted.after.as_deref(), bids, place))
 }
 
-pub(super) async fn show(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<FullBid>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<FullBid> {
     let purchase =
         state.core.store.find::<Purchase>(id.as_slice())?.ok_or_else(|| {
-            ApiError::not_found(&format!("this node has no bid {id}: see `sublet bid list`"))
+            ApiError::not_found(format!("this node has no bid {id}: see `sublet bid list`"))
         })?;
     let explanation = matches!(purchase.phase, BuyerPhase::Seeking | BuyerPhase::Expired).then(|| {
         // An expired bid is explained as of its last moment: why nobody took it, not that it is late.
@@ -77,7 +74,7 @@ pub(super) async fn create(
     State(state): State<ApiState>,
     capped: Capped,
     BidBody(body): BidBody,
-) -> Result<Json<BidInfo>, ApiError> {
+) -> Reply<BidInfo> {
     let new = new(body)?;
     let (purchase, explanation) = match capped {
         Some(allowance) => {
@@ -89,10 +86,7 @@ pub(super) async fn create(
     Ok(Json(info(purchase, Some(&explanation))))
 }
 
-pub(super) async fn check(
-    State(state): State<ApiState>,
-    BidBody(body): BidBody,
-) -> Result<Json<FullBidCheck>, ApiError> {
+pub(super) async fn check(State(state): State<ApiState>, BidBody(body): BidBody) -> Reply<FullBidCheck> {
     Ok(Json(checked(state.buyer.check_bid(&new(body)?).await?)))
 }
 
@@ -106,15 +100,11 @@ pub(super) fn checked(BidCosts { missing, validators_deposit, warnings }: BidCos
 pub(super) fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {
     let checked =
         body.machine.user_data.as_deref().filter(|text| !text.is_empty()).map(user_data::check).transpose();
-    body.machine.user_data =
-        checked.map_err(|error| ApiError::invalid(&format!("the user data: {error}")))?;
+    body.machine.user_data = checked.map_err(|error| ApiError::invalid(format!("the user data: {error}")))?;
     Ok(NewBid { net: body.net, ..NewBid::new(body.terms, body.machine, body.policy) })
 }
 
-pub(super) async fn cancel(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<CancelledBid>, ApiError> {
+pub(super) async fn cancel(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<CancelledBid> {
     let may_be_settled_until = state.buyer.cancel_bid(id)?;
     Ok(Json(CancelledBid { id, cancelled: true, may_be_settled_until }))
 }

@@ -13,16 +13,13 @@ use sublet_api::{
 };
 use sublet_market::budget::Budget;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::{
     bill::{self, Currency, Month},
     state::ApiState,
 };
 
-pub(super) async fn show(
-    State(state): State<ApiState>,
-    Path(month): Path<String>,
-) -> Result<Json<FullBill>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>, Path(month): Path<String>) -> Reply<FullBill> {
     let mut bill = make(&state, &month).await?;
     bill.extras.price_feed = crate::price_feed::for_bill(&state.core.chain, &state.config.price_feed).await;
     Ok(Json(bill))
@@ -48,13 +45,13 @@ pub(super) async fn focus(
 ) -> Result<Response, ApiError> {
     let currency =
         Currency::read(options.currency.as_deref(), options.rate.as_deref(), options.gas_rate.as_deref());
-    let currency = currency.map_err(|error| ApiError::invalid(&error))?;
+    let currency = currency.map_err(ApiError::invalid)?;
     let (bill, leases) = (make(&state, &month).await?, state.records().all()?);
     Ok(table(&bill::focus(&bill, &leases, state.core.account.maker(), currency.as_ref())))
 }
 
 async fn make(state: &ApiState, month: &str) -> Result<FullBill, ApiError> {
-    let month: Month = month.parse().map_err(|error: String| ApiError::invalid(&error))?;
+    let month: Month = month.parse().map_err(ApiError::invalid)?;
     let leases = state.records().all()?;
     let account = &state.core.account;
     Ok(bill::make(&leases, month, &state.core.chain, &[account.maker(), account.key()]).await?)
@@ -64,7 +61,7 @@ fn table(rows: &[Vec<String>]) -> Response {
     ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], bill::separated(rows)).into_response()
 }
 
-pub(super) async fn budget(State(state): State<ApiState>) -> Result<Json<BudgetInfo>, ApiError> {
+pub(super) async fn budget(State(state): State<ApiState>) -> Reply<BudgetInfo> {
     let (budget, today) = state.core.ledger.budget()?;
     Ok(Json(BudgetInfo { per_day: budget.map(|budget| Amount(budget.per_day)), today: Amount(today) }))
 }
@@ -72,7 +69,7 @@ pub(super) async fn budget(State(state): State<ApiState>) -> Result<Json<BudgetI
 pub(super) async fn set_budget(
     State(state): State<ApiState>,
     Json(body): Json<SetBudget>,
-) -> Result<Json<BudgetInfo>, ApiError> {
+) -> Reply<BudgetInfo> {
     state.core.ledger.set_budget(body.per_day.map(|amount| Budget { per_day: amount.0 }))?;
     budget(State(state)).await
 }

@@ -4,13 +4,17 @@ use axum::{Json, extract::State};
 use sublet_api::types::{Amount, BookDigest, PriceInfo};
 use sublet_engine::{prices::Price, quoter::Quoter};
 use sublet_infra::quote::{QuoteInfo, QuoteRequest};
+use sublet_market::Book;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
 pub(super) async fn digest(State(state): State<ApiState>) -> Json<BookDigest> {
-    let book = state.core.market.book();
-    Json(BookDigest { digest: book.digest(), offers: book.offer_count(), bids: book.bid_count() })
+    Json(digest_of(&state.core.market.book()))
+}
+
+pub(super) fn digest_of(book: &Book) -> BookDigest {
+    BookDigest { digest: book.digest(), offers: book.offer_count(), bids: book.bid_count() }
 }
 
 pub(super) async fn prices(State(state): State<ApiState>) -> Json<Vec<PriceInfo>> {
@@ -26,7 +30,7 @@ pub(super) async fn prices(State(state): State<ApiState>) -> Json<Vec<PriceInfo>
 pub(super) async fn quote(
     State(state): State<ApiState>,
     Json(request): Json<QuoteRequest>,
-) -> Result<Json<QuoteInfo>, ApiError> {
-    let peers = state.core.p2p.status().await.map_err(|error| ApiError::internal(&error))?.peers.len();
+) -> Reply<QuoteInfo> {
+    let peers = state.core.p2p.status().await.map_err(ApiError::internal)?.peers.len();
     Ok(Json(Quoter::new(&state.core, &state.buyer).quote(request, peers)?))
 }

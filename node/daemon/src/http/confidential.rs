@@ -12,7 +12,7 @@ use sublet_api::{
 use sublet_attestation::{Tcb, Verified};
 use sublet_infra::confidential::KeyHolders;
 
-use super::{error::ApiError, routes::Routes};
+use super::{error::Reply, routes::Routes};
 use crate::{applications, state::ApiState};
 
 pub(super) fn routes() -> Routes<ApiState> {
@@ -28,10 +28,7 @@ fn name(variant: &impl serde::Serialize) -> String {
     serde_json::json!(variant).as_str().unwrap_or_default().to_owned()
 }
 
-async fn attest(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<AttestationInfo>, ApiError> {
+async fn attest(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<AttestationInfo> {
     let (attestation, holders) =
         Box::pin(state.services.confidential.tenant.attest(&state.buyer, id)).await?;
     let Verified { tee, emulated, product, tcb, measurement, vcpus } = attestation.report;
@@ -57,26 +54,20 @@ async fn replace(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(NewKeyHolders { peers, threshold }): Json<NewKeyHolders>,
-) -> Result<Json<AttestationInfo>, ApiError> {
+) -> Reply<AttestationInfo> {
     let tenant = &state.services.confidential.tenant;
     Box::pin(tenant.replace_holders(&state.buyer, id, KeyHolders { peers, threshold })).await?;
     attest(State(state), Path(id)).await
 }
 
-async fn draft(
-    State(state): State<ApiState>,
-    Json(body): Json<NewLaunchDraft>,
-) -> Result<Json<LaunchDraft>, ApiError> {
+async fn draft(State(state): State<ApiState>, Json(body): Json<NewLaunchDraft>) -> Reply<LaunchDraft> {
     let holders = KeyHolders { peers: body.key_holders.peers, threshold: body.key_holders.threshold };
     let launch =
         Box::pin(state.services.confidential.tenant.draft_for_workers(&body.image, &holders)).await?;
     Ok(Json(LaunchDraft { document: String::from_utf8_lossy(&launch.to_bytes()).into_owned() }))
 }
 
-async fn keys(
-    State(state): State<ApiState>,
-    Path(address): Path<Address>,
-) -> Result<Json<ApplicationKeys>, ApiError> {
+async fn keys(State(state): State<ApiState>, Path(address): Path<Address>) -> Reply<ApplicationKeys> {
     let chain = &state.core.chain;
     Ok(Json(applications::keys(chain, &chain.application(address).await?).await?))
 }

@@ -20,7 +20,10 @@ use sublet_infra::{Change, ReadOptions, Reading, Template, quote::WarningKind};
 use sublet_market::pricing::DollarRate;
 use sublet_store::Note;
 
-use super::{access::Caller, error::ApiError};
+use super::{
+    access::Caller,
+    error::{ApiError, Reply},
+};
 use crate::{
     state::ApiState,
     text::{choices, delivered, describe},
@@ -29,7 +32,7 @@ use crate::{
 pub(super) async fn list(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
-) -> Result<Json<Vec<FullDeployment>>, ApiError> {
+) -> Reply<Vec<FullDeployment>> {
     Ok(Json(state.deployments.all()?.into_iter().map(|status| shown_to(caller, info(status))).collect()))
 }
 
@@ -37,7 +40,7 @@ pub(super) async fn show(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-) -> Result<Json<FullDeployment>, ApiError> {
+) -> Reply<FullDeployment> {
     Ok(Json(shown_to(caller, info(state.deployments.one(&name)?))))
 }
 
@@ -50,10 +53,7 @@ fn shown_to(caller: Caller, mut info: FullDeployment) -> FullDeployment {
     info
 }
 
-pub(super) async fn plan(
-    State(state): State<ApiState>,
-    Json(body): Json<Document>,
-) -> Result<Json<FullPlan>, ApiError> {
+pub(super) async fn plan(State(state): State<ApiState>, Json(body): Json<Document>) -> Reply<FullPlan> {
     let Reading { template, extras, warnings: doubts, .. } = read_with_dollars(&state, body).await?;
     let Plan { template, changes, rented_again, lost_disks, groups, warnings } =
         state.deployments.plan(template, extras)?;
@@ -99,7 +99,7 @@ pub(super) async fn plan(
 pub(super) async fn apply(
     State(state): State<ApiState>,
     Json(body): Json<Document>,
-) -> Result<Json<FullDeployment>, ApiError> {
+) -> Reply<FullDeployment> {
     let Reading { template, extras, .. } = read_with_dollars(&state, body).await?;
     let name = state.deployments.apply(template, extras)?.template.name;
     Ok(Json(info(state.deployments.one(&name)?)))
@@ -109,7 +109,7 @@ pub(super) async fn take_over(
     State(state): State<ApiState>,
     Path(name): Path<String>,
     Json(body): Json<TakeOver>,
-) -> Result<Json<FullDeployment>, ApiError> {
+) -> Reply<FullDeployment> {
     state.deployments.take_over(&name, &body.leases)?;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
@@ -117,7 +117,7 @@ pub(super) async fn take_over(
 pub(super) async fn destroy(
     State(state): State<ApiState>,
     Path(name): Path<String>,
-) -> Result<Json<FullDeployment>, ApiError> {
+) -> Reply<FullDeployment> {
     state.deployments.destroy(&name)?;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
@@ -139,12 +139,9 @@ async fn read_at(body: Document, usd_per_token: Option<DollarRate>) -> Result<Re
     let mut options = ReadOptions::new(body.name.as_deref(), &body.inputs);
     options.usd_per_token = usd_per_token;
     let read = tokio::task::spawn_blocking(move || Reading::of(&body.document, &options)).await;
-    let read = read.map_err(|error| ApiError::invalid(&format!("the document cannot be read: {error}")))?;
+    let read = read.map_err(|error| ApiError::invalid(format!("the document cannot be read: {error}")))?;
     read.map_err(|errors| {
-        ApiError::invalid(&errors.iter().map(ToString::to_string).collect::<Vec<_>>().join(
-            "
-",
-        ))
+        ApiError::invalid(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
     })
 }
 

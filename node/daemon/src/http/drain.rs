@@ -7,10 +7,10 @@ use sublet_api::{
 };
 use sublet_engine::provider::Obligations;
 
-use super::error::ApiError;
+use super::error::Reply;
 use crate::{state::ApiState, text::time};
 
-pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullDrain>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>) -> Reply<FullDrain> {
     let provider = state.require_provider()?;
     let remaining = provider.remaining()?;
     let waits =
@@ -56,13 +56,13 @@ fn describe(
     all
 }
 
-pub(super) async fn begin(State(state): State<ApiState>) -> Result<Json<FullDrain>, ApiError> {
+pub(super) async fn begin(State(state): State<ApiState>) -> Reply<FullDrain> {
     state.require_provider()?.announce_maintenance(true)?;
     state.require_provider()?.set_draining(true)?;
     show(State(state)).await
 }
 
-pub(super) async fn end(State(state): State<ApiState>) -> Result<Json<FullDrain>, ApiError> {
+pub(super) async fn end(State(state): State<ApiState>) -> Reply<FullDrain> {
     state.require_provider()?.set_draining(false)?;
     state.require_provider()?.announce_maintenance(false)?;
     show(State(state)).await

@@ -14,18 +14,18 @@ use sublet_market::{
 };
 use sublet_store::Ending;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
-pub(super) async fn close(state: State<ApiState>, id: Path<B256>) -> Result<Json<EndCost>, ApiError> {
+pub(super) async fn close(state: State<ApiState>, id: Path<B256>) -> Reply<EndCost> {
     look(&state, *id, Ending::Close).await
 }
 
-pub(super) async fn reject(state: State<ApiState>, id: Path<B256>) -> Result<Json<EndCost>, ApiError> {
+pub(super) async fn reject(state: State<ApiState>, id: Path<B256>) -> Reply<EndCost> {
     look(&state, *id, Ending::Reject).await
 }
 
-async fn look(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndCost>, ApiError> {
+async fn look(state: &ApiState, id: B256, ending: Ending) -> Reply<EndCost> {
     let core = &state.core;
     let view = core.chain.lease(id).await?;
     // Before its machine runs, the node notes the wish and closes the lease when it can.
@@ -33,7 +33,7 @@ async fn look(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndCost
         return Ok(Json(EndCost { call: "close".into(), ..EndCost::default() }));
     }
     if view.state != LeaseState::None && ![view.buyer, view.provider].contains(&core.account.maker()) {
-        return Err(ApiError::not_found(&format!(
+        return Err(ApiError::not_found(format!(
             "the lease {id} is another account's: ask its buyer to end it"
         )));
     }

@@ -1,5 +1,7 @@
 //! Errors as the API returns them.
 
+use std::fmt::Display;
+
 use axum::{
     Json,
     http::{StatusCode, header},
@@ -17,21 +19,32 @@ pub(crate) struct ApiError {
     body: ErrorBody,
 }
 
+/// What a handler of a JSON endpoint returns.
+pub(super) type Reply<T> = Result<Json<T>, ApiError>;
+
 impl ApiError {
-    pub(crate) fn new(status: StatusCode, code: &str, error: &str) -> Self {
-        Self { status, body: ErrorBody { error: error.to_owned(), code: code.to_owned() } }
+    pub(crate) fn new(status: StatusCode, code: &str, error: impl Display) -> Self {
+        Self { status, body: ErrorBody { error: error.to_string(), code: code.to_owned() } }
     }
 
-    pub(crate) fn internal(error: &dyn std::fmt::Display) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", &error.to_string())
+    pub(crate) fn internal(error: impl Display) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", error)
     }
 
-    pub(crate) fn invalid(error: &str) -> Self {
+    pub(crate) fn invalid(error: impl Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "invalid", error)
     }
 
-    pub(crate) fn not_found(error: &str) -> Self {
+    pub(crate) fn not_found(error: impl Display) -> Self {
         Self::new(StatusCode::NOT_FOUND, "not_found", error)
+    }
+
+    pub(crate) fn forbidden(error: impl Display) -> Self {
+        Self::new(StatusCode::FORBIDDEN, "forbidden", error)
+    }
+
+    pub(crate) fn bad_gateway(error: impl Display) -> Self {
+        Self::new(StatusCode::BAD_GATEWAY, "unavailable", error)
     }
 }
 
@@ -46,7 +59,7 @@ impl<E: Into<EngineError>> From<E> for ApiError {
             Kind::Chain | Kind::Unavailable => StatusCode::BAD_GATEWAY,
             Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Self::new(status, error.code(), &error.to_string())
+        Self::new(status, error.code(), &error)
     }
 }
 
@@ -60,7 +73,7 @@ impl IntoResponse for ApiError {
 pub(super) async fn to_its_end<T: Send + 'static>(
     order: impl Future<Output = Result<T, EngineError>> + Send + 'static,
 ) -> Result<T, ApiError> {
-    Ok(tokio::spawn(order).await.map_err(|error| ApiError::internal(&error))??)
+    Ok(tokio::spawn(order).await.map_err(ApiError::internal)??)
 }
 
 /// An error as RFC 9457 has it.

@@ -18,25 +18,23 @@ use sublet_store::{ChainLease, FunctionSettings};
 
 use super::{
     addresses, bids,
-    error::{ApiError, to_its_end},
+    error::{Reply, to_its_end},
     leases::unknown,
 };
 use crate::state::ApiState;
 
-type Answer<T> = Result<Json<T>, ApiError>;
-
-pub(super) async fn list(State(state): State<ApiState>) -> Answer<Vec<FunctionInfo>> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<FunctionInfo>> {
     Ok(Json(state.functions.all()?.into_iter().map(|status| info(&state, status)).collect()))
 }
 
-pub(super) async fn show(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<FunctionInfo> {
+pub(super) async fn show(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<FunctionInfo> {
     Ok(Json(info(&state, state.functions.one(&name)?)))
 }
 
 pub(super) async fn deploy(
     State(state): State<ApiState>,
     Json(body): Json<FunctionRequest>,
-) -> Answer<FunctionInfo> {
+) -> Reply<FunctionInfo> {
     let FunctionRequest { name, port, via, machine, options, .. } = body;
     let FunctionOptions {
         image,
@@ -70,7 +68,7 @@ pub(super) async fn set_limits(
     State(state): State<ApiState>,
     Path(name): Path<String>,
     Json(body): Json<FunctionLimits>,
-) -> Answer<FunctionInfo> {
+) -> Reply<FunctionInfo> {
     let FunctionScaling { min, max, concurrency, idle, hold, start_timeout, .. } = body.scaling;
     let budget = Budget { total: body.budget.map(|it| it.0), per_day: body.daily_budget.map(|it| it.0) };
     let change = |it: &mut FunctionSettings| {
@@ -79,14 +77,11 @@ pub(super) async fn set_limits(
     Ok(Json(info(&state, state.functions.set_limits(&name, (min, max), budget, change).await?)))
 }
 
-pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<FunctionInfo> {
+pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<FunctionInfo> {
     Ok(Json(info(&state, state.functions.remove(&name).await?)))
 }
 
-pub(super) async fn logs(
-    State(state): State<ApiState>,
-    Path(name): Path<String>,
-) -> Answer<Vec<FunctionLog>> {
+pub(super) async fn logs(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<Vec<FunctionLog>> {
     let log = |of_machine| {
         let mut log = FunctionLog::default();
         (log.machine, log.lines) = of_machine;
@@ -98,7 +93,7 @@ pub(super) async fn logs(
 pub(super) async fn invocations(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
-) -> Answer<InvocationInfo> {
+) -> Reply<InvocationInfo> {
     state.core.store.find::<ChainLease>(id.as_slice())?.ok_or_else(|| unknown(id))?;
     Ok(Json(state.core.store.invocations(id)?.into()))
 }

@@ -6,14 +6,17 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::types::{
-    Amount, Console, GrantInfo, HoldingInfo, LeaseInfo, LoginInfo, NewCouncil, NewGrant, OrganisationInfo,
-    Role, SetMember,
+    Amount, GrantInfo, HoldingInfo, LeaseInfo, LoginInfo, NewCouncil, NewGrant, OrganisationInfo, Role,
+    SetMember,
 };
 use sublet_chain::{Grant, GrantLog, Holding};
 use sublet_market::Login;
 use sublet_store::ChainLease;
 
-use super::{error::ApiError, leases};
+use super::{
+    error::{ApiError, Reply},
+    leases,
+};
 use crate::state::ApiState;
 
 /// Lines of the audit log in one answer: half a KiB each.
@@ -33,15 +36,12 @@ fn infos(state: &ApiState, logs: Vec<GrantLog>) -> Json<Vec<GrantInfo>> {
     Json(logs.into_iter().filter_map(|log| info(log, now)).collect())
 }
 
-pub(super) async fn of_lease(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<Vec<GrantInfo>>, ApiError> {
+pub(super) async fn of_lease(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<GrantInfo>> {
     let logs = state.core.chain.grants_on(id).await?;
     Ok(infos(&state, logs))
 }
 
-pub(super) async fn to_us(State(state): State<ApiState>) -> Result<Json<Vec<GrantInfo>>, ApiError> {
+pub(super) async fn to_us(State(state): State<ApiState>) -> Reply<Vec<GrantInfo>> {
     let logs = state.core.chain.grants_to(state.core.account.maker()).await?;
     Ok(infos(&state, logs))
 }
@@ -50,7 +50,7 @@ pub(super) async fn add(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<NewGrant>,
-) -> Result<Json<Vec<GrantInfo>>, ApiError> {
+) -> Reply<Vec<GrantInfo>> {
     let NewGrant { account, roles, seconds, holding } = body;
     let until = seconds.map_or(0, |seconds| state.core.now().saturating_add(u64::from(seconds)));
     let holding = holding.map(|one| Holding { token: one.token, at_least: U256::from(one.at_least.0) });
@@ -61,15 +61,12 @@ pub(super) async fn add(
 pub(super) async fn revoke(
     State(state): State<ApiState>,
     Path((id, address)): Path<(B256, Address)>,
-) -> Result<Json<Vec<GrantInfo>>, ApiError> {
+) -> Reply<Vec<GrantInfo>> {
     state.services.grants.revoke_roles(id, address).await?;
     of_lease(State(state), Path(id)).await
 }
 
-pub(super) async fn log_in(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<LoginInfo>, ApiError> {
+pub(super) async fn log_in(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<LoginInfo> {
     let Login { access, certificate } = state.services.grants.log_in_to_another(id).await?;
     Ok(Json(LoginInfo { access, certificate }))
 }
@@ -87,10 +84,6 @@ impl ApiState {
         // Whoever has a role is on the buyer's side.
         Ok(Some(LeaseInfo { role: Role::Buyer, granted: Some(roles), ..info }))
     }
-
-    pub(super) async fn console_of_another(&self, id: B256) -> Result<Json<Console>, ApiError> {
-        Ok(Json(Console { lines: self.services.grants.console_of_another(id).await? }))
-    }
 }
 
 async fn organisation(state: &ApiState, organisation: Address) -> Result<OrganisationInfo, ApiError> {
@@ -99,15 +92,13 @@ async fn organisation(state: &ApiState, organisation: Address) -> Result<Organis
         let text = format!(
             "{organisation} is no organisation: see `sublet org list`, or make one with `sublet org create`"
         );
-        return Err(ApiError::not_found(&text));
+        return Err(ApiError::not_found(text));
     }
     let (signers, needed) = state.core.chain.council_signers(organisation).await?;
     Ok(OrganisationInfo { organisation, owner, members, signers, needed })
 }
 
-pub(super) async fn organisations(
-    State(state): State<ApiState>,
-) -> Result<Json<Vec<OrganisationInfo>>, ApiError> {
+pub(super) async fn organisations(State(state): State<ApiState>) -> Reply<Vec<OrganisationInfo>> {
     let mut all = Vec::new();
     for (made, _) in state.core.chain.organisations_of(state.core.account.key()).await? {
         all.push(organisation(&state, made).await?);
@@ -115,9 +106,7 @@ pub(super) async fn organisations(
     Ok(Json(all))
 }
 
-pub(super) async fn create_organisation(
-    State(state): State<ApiState>,
-) -> Result<Json<OrganisationInfo>, ApiError> {
+pub(super) async fn create_organisation(State(state): State<ApiState>) -> Reply<OrganisationInfo> {
     let made = state.services.grants.create_organisation().await?;
     Ok(Json(organisation(&state, made).await?))
 }
@@ -125,7 +114,7 @@ pub(super) async fn create_organisation(
 pub(super) async fn create_council(
     State(state): State<ApiState>,
     Json(NewCouncil { signers, needed }): Json<NewCouncil>,
-) -> Result<Json<OrganisationInfo>, ApiError> {
+) -> Reply<OrganisationInfo> {
     let made = state.services.grants.create_council(signers, needed).await?;
     Ok(Json(organisation(&state, made).await?))
 }
@@ -134,7 +123,7 @@ pub(super) async fn agree(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
-) -> Result<Json<OrganisationInfo>, ApiError> {
+) -> Reply<OrganisationInfo> {
     state.services.grants.agree(address, body.account, body.member).await?;
     Ok(Json(organisation(&state, address).await?))
 }
@@ -142,7 +131,7 @@ pub(super) async fn agree(
 pub(super) async fn show_organisation(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
-) -> Result<Json<OrganisationInfo>, ApiError> {
+) -> Reply<OrganisationInfo> {
     Ok(Json(organisation(&state, address).await?))
 }
 
@@ -150,14 +139,11 @@ pub(super) async fn set_member(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
-) -> Result<Json<OrganisationInfo>, ApiError> {
+) -> Reply<OrganisationInfo> {
     state.services.grants.set_member(address, body.account, body.member).await?;
     Ok(Json(organisation(&state, address).await?))
 }
 
-pub(super) async fn audit(
-    State(state): State<ApiState>,
-    Path(number): Path<u64>,
-) -> Result<Json<Vec<String>>, ApiError> {
+pub(super) async fn audit(State(state): State<ApiState>, Path(number): Path<u64>) -> Reply<Vec<String>> {
     Ok(Json(state.core.store.audit_lines(number, MOST_LINES)?))
 }

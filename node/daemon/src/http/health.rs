@@ -7,7 +7,10 @@ use futures::future::join_all;
 use sublet_base::wall;
 use sublet_chain::{Deployment, GasSchedule, look_at_endpoint};
 
-use super::{error::ApiError, reach, status, wallet};
+use super::{
+    error::{ApiError, Reply},
+    reach, status, wallet,
+};
 use crate::{
     doctor::{self, Finding, host},
     state::ApiState,
@@ -16,10 +19,9 @@ use crate::{
 /// An endpoint that takes longer is no use for a trade.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<Vec<Finding>>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>) -> Reply<Vec<Finding>> {
     let config = &state.config;
-    let deployment =
-        Deployment::read(&config.chain.deployment).map_err(|error| ApiError::invalid(&error.to_string()))?;
+    let deployment = Deployment::read(&config.chain.deployment).map_err(ApiError::invalid)?;
     let urls = config.chain.rpc_urls().into_iter();
     let looks = join_all(urls.map(|url| look_at_endpoint(url, &deployment, ANSWER_WITHIN))).await;
     let mut found = vec![doctor::chain(&looks)];
@@ -33,7 +35,7 @@ pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<Vec<Findi
     let Json(status) = status(State(state.clone())).await?;
     let Json(reach) = reach::show(State(state.clone())).await?;
     found.extend([doctor::versions(Some(&status)), doctor::reach(&reach, sells)]);
-    let machines = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    let machines = config.hypervisor();
     let folders = [Some(state.home.path().to_owned()), machines.map(|machines| machines.state_dir.clone())];
     found.push(host::disk(&folders.into_iter().flatten().collect::<Vec<_>>()));
     // Whoever rents can sleep: the machines are elsewhere.

@@ -3,7 +3,6 @@
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},
-    http::StatusCode,
 };
 use sublet_api::{
     jobs::{
@@ -21,16 +20,14 @@ use sublet_store::{Job, JobCommand, JobHalt, JobLimits, JobShare, JobTask, Provi
 use super::{
     access::Caller,
     bids,
-    error::{ApiError, to_its_end},
+    error::{ApiError, Reply, to_its_end},
 };
 use crate::state::ApiState;
 
 /// A request lists all its tasks.
 pub(super) const MAX_BODY_BYTES: usize = 64 << 20;
 
-type Answer<T> = Result<Json<T>, ApiError>;
-
-pub(super) async fn list(State(state): State<ApiState>) -> Answer<Vec<JobInfo>> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<JobInfo>> {
     let mut all = state.core.store.all_and_past::<Job>()?;
     all.sort_by_key(|job| (std::cmp::Reverse(job.created_at), job.id));
     // One may have been archived between the two reads.
@@ -38,11 +35,11 @@ pub(super) async fn list(State(state): State<ApiState>) -> Answer<Vec<JobInfo>> 
     read(state, |views| all.into_iter().map(|job| views.status(job).map(info)).collect()).await
 }
 
-pub(super) async fn show(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<JobInfo> {
+pub(super) async fn show(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<JobInfo> {
     Ok(Json(info(state.services.jobs.views().one(&name)?)))
 }
 
-pub(super) async fn start(State(state): State<ApiState>, Json(body): Json<JobRequest>) -> Answer<JobInfo> {
+pub(super) async fn start(State(state): State<ApiState>, Json(body): Json<JobRequest>) -> Reply<JobInfo> {
     let JobRequest { name, command, tasks, out, budget, machine, options, .. } = body;
     let command = JobCommand {
         words: command,
@@ -76,7 +73,7 @@ pub(super) async fn start(State(state): State<ApiState>, Json(body): Json<JobReq
     complete(async move { Box::pin(state.services.jobs.start(new, options.dry_run)).await }).await
 }
 
-pub(super) async fn cancel(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<JobInfo> {
+pub(super) async fn cancel(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<JobInfo> {
     complete(async move { state.services.jobs.cancel(&name).await }).await
 }
 
@@ -85,11 +82,11 @@ pub(super) async fn retry(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
     Json(body): Json<JobRetry>,
-) -> Answer<JobInfo> {
+) -> Reply<JobInfo> {
     // The owner's next retry would send whatever these paths name.
     if body.shared.is_some() && caller.scope < Scope::Wallet {
         let why = "shared files need a token with the scope `wallet`: use one, or keep the job's files";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", why));
+        return Err(ApiError::forbidden(why));
     }
     let max_rate = body.max_rate.map(|rate| u64::try_from(rate.0)).transpose();
     let retry = Retry {
@@ -121,7 +118,7 @@ fn shares(all: Vec<SharedPath>) -> Vec<JobShare> {
         .collect()
 }
 
-pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<JobInfo> {
+pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<JobInfo> {
     complete(async move { state.services.jobs.remove(&name).await }).await
 }
 
@@ -129,7 +126,7 @@ pub(super) async fn tasks(
     State(state): State<ApiState>,
     Path(name): Path<String>,
     Query(wanted): Query<TasksWanted>,
-) -> Answer<Vec<TaskInfo>> {
+) -> Reply<Vec<TaskInfo>> {
     let (first, limit) =
         (wanted.after.map_or(0, |it| it.saturating_add(1)), wanted.limit.unwrap_or(u32::MAX));
     let select = move |task, runs| {
@@ -141,7 +138,7 @@ pub(super) async fn tasks(
 pub(super) async fn log(
     State(state): State<ApiState>,
     Path((name, task)): Path<(String, String)>,
-) -> Answer<TaskLog> {
+) -> Reply<TaskLog> {
     read(state, move |views| {
         let mut log = TaskLog::default();
         (log.text, log.task) = (views.log(&name, &task)?, task);
@@ -153,7 +150,7 @@ pub(super) async fn log(
 /// An order holds its job's lock to the end, even if its client leaves.
 async fn complete(
     order: impl Future<Output = Result<JobStatus, EngineError>> + Send + 'static,
-) -> Answer<JobInfo> {
+) -> Reply<JobInfo> {
     Ok(Json(info(to_its_end(order).await?)))
 }
 
@@ -161,9 +158,9 @@ async fn complete(
 async fn read<T: Send + 'static>(
     state: ApiState,
     work: impl FnOnce(JobViews<'_>) -> Result<T, EngineError> + Send + 'static,
-) -> Answer<T> {
+) -> Reply<T> {
     let done = tokio::task::spawn_blocking(move || work(state.services.jobs.views())).await;
-    Ok(Json(done.map_err(|error| ApiError::internal(&error))??))
+    Ok(Json(done.map_err(ApiError::internal)??))
 }
 
 fn info(status: JobStatus) -> JobInfo {

@@ -10,18 +10,15 @@ use sublet_chain::{Chain, ChainError};
 use sublet_market::MarketEvent;
 use sublet_store::ChainLease;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
-pub(super) async fn show(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<LeaseTotal>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<LeaseTotal> {
     let stored = state.core.store.find::<ChainLease>(id.as_slice())?;
     let known = stored.into_iter().flat_map(|lease| lease.events).map(|logged| logged.event).collect();
     let total = read(&state.core.chain, id, known).await?;
     let open =
-        || ApiError::not_found(&format!("no end of the lease {id} is on chain: see `sublet lease list`"));
+        || ApiError::not_found(format!("no end of the lease {id} is on chain: see `sublet lease list`"));
     total.map(Json).ok_or_else(open)
 }
 

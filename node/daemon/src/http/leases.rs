@@ -22,13 +22,13 @@ use sublet_engine::{
     services::{Services, uptime::FoundSlot, usage::inside::counters_of},
 };
 use sublet_market::{
-    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
+    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, bounds, shard::regions_of, sla::Uptime,
 };
 use sublet_store::{ChainLease, Ending, Promise, PublicAddress, Purchase, Store, StoreError};
 
 use super::{
     allowances::Capped,
-    error::{ApiError, to_its_end},
+    error::{ApiError, Reply, to_its_end},
     lease_details::{Trade, with_details},
     parts::part,
     wallet::transaction,
@@ -137,7 +137,7 @@ async fn add_live_state(state: &ApiState, mut leases: Vec<&mut LeaseInfo>) -> Re
     if leases.is_empty() {
         return Ok(());
     }
-    let peers = state.core.p2p.status().await.map_err(|error| ApiError::internal(&error))?.peers;
+    let peers = state.core.p2p.status().await.map_err(ApiError::internal)?.peers;
     let relayed = |node: B256| peers.iter().any(|peer| peer.node == Some(node) && peer.is_relayed);
     for lease in leases {
         lease.relayed = lease.events.iter().any(|logged| match logged.event {
@@ -148,10 +148,7 @@ async fn add_live_state(state: &ApiState, mut leases: Vec<&mut LeaseInfo>) -> Re
     Ok(())
 }
 
-pub(super) async fn show(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<FullLease>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<FullLease> {
     let lease = current(&state, id).await?;
     Ok(Json(state.records().detailed(lease)?))
 }
@@ -161,7 +158,7 @@ pub(super) async fn current(state: &ApiState, id: B256) -> Result<LeaseInfo, Api
     let mut lease = match state.records().one(id)? {
         Some(lease) => lease,
         None if state.buyer.is_taken(id).unwrap_or(false) => {
-            return Err(ApiError::not_found(&format!(
+            return Err(ApiError::not_found(format!(
                 "the lease {id} is not confirmed on chain yet: see `sublet bid show {id}`, and ask again in a moment"
             )));
         }
@@ -171,12 +168,9 @@ pub(super) async fn current(state: &ApiState, id: B256) -> Result<LeaseInfo, Api
     Ok(lease)
 }
 
-pub(super) async fn console(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<Console>, ApiError> {
+pub(super) async fn console(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Console> {
     if state.is_anothers(id)? {
-        return state.console_of_another(id).await;
+        return Ok(Json(Console { lines: state.services.grants.console_of_another(id).await? }));
     }
     let lines = match role(&state, id)? {
         Role::Buyer => state.buyer.console(id).await?,
@@ -188,20 +182,14 @@ pub(super) async fn console(
     Ok(Json(Console { lines }))
 }
 
-pub(super) async fn usage(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<Usage>, ApiError> {
+pub(super) async fn usage(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Usage> {
     match role(&state, id)? {
         Role::Buyer => Ok(Json(counters_of(&state.buyer, id).await?)),
         Role::Provider => Ok(Json(state.require_provider()?.usage_of(id).await?)),
     }
 }
 
-pub(super) async fn uptime(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<LeaseUptime>, ApiError> {
+pub(super) async fn uptime(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<LeaseUptime> {
     let Some(found) = state.services.uptime.machine_uptime(id).await? else {
         let uptime = AttestedUptime::default();
         return Ok(Json(LeaseUptime { terms: None, counts_from: 0, uptime, credited: 0, slots: Vec::new() }));
@@ -228,49 +216,33 @@ pub(super) async fn isolate(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<Isolation>,
-) -> Result<Json<Isolation>, ApiError> {
-    match role(&state, id)? {
-        Role::Buyer => Err(ApiError::invalid("only the provider of a lease can cut its machine off")),
-        Role::Provider => {
-            state.require_provider()?.isolate(id, body.isolated).await?;
-            Ok(Json(body))
-        }
-    }
+) -> Reply<Isolation> {
+    require_role(&state, id, Role::Provider, "only the provider of a lease can cut its machine off")?;
+    state.require_provider()?.isolate(id, body.isolated).await?;
+    Ok(Json(body))
 }
 
 pub(super) async fn revive(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<Revive>,
-) -> Result<Json<BidInfo>, ApiError> {
-    match role(&state, id)? {
-        Role::Buyer => {
-            let (purchase, explanation) = state.buyer.revive(id, body.duration, body.max_rate).await?;
-            Ok(Json(super::bids::info(purchase, Some(&explanation))))
-        }
-        Role::Provider => Err(ApiError::invalid("only the buyer of a lease can revive it")),
-    }
+) -> Reply<BidInfo> {
+    require_role(&state, id, Role::Buyer, "only the buyer of a lease can revive it")?;
+    let (purchase, explanation) = state.buyer.revive(id, body.duration, body.max_rate).await?;
+    Ok(Json(super::bids::info(purchase, Some(&explanation))))
 }
 
-pub(super) async fn close(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<EndedLease>, ApiError> {
+pub(super) async fn close(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<EndedLease> {
     // A lease that was settled a moment ago is not in the store yet.
-    if state.buyer.is_taken(id)? {
+    if state.buyer.is_taken(id)? || role(&state, id)? == Role::Buyer {
         return end(&state, id, Ending::Close).await;
     }
-    match role(&state, id)? {
-        Role::Buyer => end(&state, id, Ending::Close).await,
-        Role::Provider => {
-            let report = state.require_provider()?.close(id).await?;
-            Ok(Json(EndedLease::Sent(transaction(&report.call, &report))))
-        }
-    }
+    let report = state.require_provider()?.close(id).await?;
+    Ok(Json(EndedLease::Sent(transaction(&report.call, &report))))
 }
 
 /// Ends a lease as its buyer.
-async fn end(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndedLease>, ApiError> {
+async fn end(state: &ApiState, id: B256, ending: Ending) -> Reply<EndedLease> {
     let call = match ending {
         Ending::Close => "close",
         Ending::Reject => "reject",
@@ -281,16 +253,10 @@ async fn end(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndedLea
     }))
 }
 
-pub(super) async fn reject(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<EndedLease>, ApiError> {
-    match role(&state, id)? {
-        Role::Buyer => end(&state, id, Ending::Reject).await,
-        Role::Provider => Err(ApiError::invalid(&format!(
-            "only the buyer can reject a lease; give it up with `sublet lease close {id}`"
-        ))),
-    }
+pub(super) async fn reject(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<EndedLease> {
+    let refusal = format!("only the buyer can reject a lease; give it up with `sublet lease close {id}`");
+    require_role(&state, id, Role::Buyer, &refusal)?;
+    end(&state, id, Ending::Reject).await
 }
 
 pub(super) async fn top_up(
@@ -298,8 +264,8 @@ pub(super) async fn top_up(
     Path(id): Path<B256>,
     capped: Capped,
     Json(body): Json<TopUp>,
-) -> Result<Json<Transaction>, ApiError> {
-    given::TOP_UP.check(body.seconds)?;
+) -> Reply<Transaction> {
+    bounds::TOP_UP.check(body.seconds)?;
     if let Some(allowance) = capped {
         let top_up =
             Box::pin(async move { state.services.allowances.top_up(&allowance, id, body.seconds).await });
@@ -309,16 +275,16 @@ pub(super) async fn top_up(
         let (tx, call) = (state.services.grants.top_up_another(id, body.seconds).await?, "topUp".to_owned());
         return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));
     }
-    match role(&state, id)? {
-        Role::Buyer => {
-            let sent = state.buyer.top_up(id, body.seconds).await;
-            if matches!(sent, Err(EngineError::Lease(LeaseError::TopUpNotRunning { .. }))) {
-                state.buyer.refuse_unstarted(id).await?;
-            }
-            Ok(Json(transaction("topUp", &sent?)))
-        }
-        Role::Provider => Err(ApiError::invalid("only the buyer can top up a lease")),
+    require_role(&state, id, Role::Buyer, "only the buyer can top up a lease")?;
+    let sent = state.buyer.top_up(id, body.seconds).await;
+    if matches!(sent, Err(EngineError::Lease(LeaseError::TopUpNotRunning { .. }))) {
+        state.buyer.refuse_unstarted(id).await?;
     }
+    Ok(Json(transaction("topUp", &sent?)))
+}
+
+fn require_role(state: &ApiState, id: B256, wanted: Role, refusal: &str) -> Result<(), ApiError> {
+    if role(state, id)? == wanted { Ok(()) } else { Err(ApiError::invalid(refusal)) }
 }
 
 fn role(state: &ApiState, id: B256) -> Result<Role, ApiError> {
@@ -331,7 +297,7 @@ fn role_in(maker: Address, lease: &ChainLease) -> Role {
 }
 
 pub(super) fn unknown(id: B256) -> ApiError {
-    ApiError::not_found(&no_such_lease(id))
+    ApiError::not_found(no_such_lease(id))
 }
 
 /// What is said of a lease that a home does not know.

@@ -16,7 +16,7 @@ use axum::{
 use serde_json::{Map, Value, json, value::RawValue};
 use sublet_api::{hello, types::BidRequest};
 use sublet_infra::BidPolicy;
-use sublet_market::{MachineSpec, TradeTerms, given, limits::MAX_BOND_SECONDS};
+use sublet_market::{MachineSpec, TradeTerms, bounds, limits::MAX_BOND_SECONDS};
 
 use super::{
     MAX_DOCUMENT_BODY_BYTES,
@@ -68,7 +68,7 @@ fn min_bond(bid: &BidRequest, seconds: &Value) -> Result<u128, ApiError> {
     let whole = seconds.as_u64().and_then(|seconds| u32::try_from(seconds).ok()).ok_or_else(|| {
         ApiError::invalid("min_bond_seconds is not a whole number of seconds; for example 600")
     })?;
-    given::BOND.check(whole).map_err(|error| ApiError::invalid(&format!("min_bond_seconds: {error}")))?;
+    bounds::BOND.check(whole).map_err(|error| ApiError::invalid(format!("min_bond_seconds: {error}")))?;
     Ok(u128::from(bid.terms.max_rate).saturating_mul(u128::from(whole)))
 }
 

@@ -30,7 +30,7 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -69,18 +69,8 @@ pub async fn serve(listener: Arc<TcpListener>, app: Router, visitors: Visitors, 
     serve_over(listener, None, app, visitors, stop).await;
 }
 
-/// The same over TLS.
-pub(crate) async fn serve_tls(
-    listener: Arc<TcpListener>,
-    tls: Tls,
-    app: Router,
-    visitors: Visitors,
-    stop: CancellationToken,
-) {
-    serve_over(listener, Some(tls), app, visitors, stop).await;
-}
-
-async fn serve_over(
+/// The same, over TLS if there is a certificate.
+pub(super) async fn serve_over(
     listener: Arc<TcpListener>,
     mut tls: Option<Tls>,
     app: Router,
@@ -98,12 +88,14 @@ async fn serve_over(
         };
         match accepted {
             Ok((stream, from)) => match room.enter(from.ip()) {
-                Some((place, in_place_of)) => {
-                    visitors.note_dropped(in_place_of);
-                    let acceptor = tls.as_mut().map(Tls::acceptor);
+                Some((place, has_evicted)) => {
+                    if has_evicted {
+                        visitors.counters.dropped();
+                    }
+                    let acceptor = tls.as_mut().map(|tls| tls.config().into());
                     tasks.spawn(meet(stream, acceptor, app.clone(), place, stop.clone()));
                 }
-                None => visitors.note_dropped(true),
+                None => visitors.counters.dropped(),
             },
             Err(error) if is_of_one_connection(&error) => {}
             Err(error) => {
@@ -204,7 +196,7 @@ struct Place {
 impl Room {
     /// A place for a new connection, and whether another one had to go for it. `None` when all are asking something.
     fn enter(self: &Arc<Self>, source: IpAddr) -> Option<(Place, bool)> {
-        let mut guests = self.guests();
+        let mut guests = self.0.lock();
         let from_there = guests.iter().filter(|guest| guest.source == source).count();
         let is_crowd = from_there >= MOST_FROM_ONE;
         let is_full = is_crowd || guests.len() >= MOST_CONNECTIONS;
@@ -226,15 +218,11 @@ impl Room {
         guests.push_back(Arc::clone(&guest));
         Some((Place { room: Arc::clone(self), guest }, is_full))
     }
-
-    fn guests(&self) -> MutexGuard<'_, VecDeque<Arc<Guest>>> {
-        self.0.lock()
-    }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.room.guests().retain(|guest| !Arc::ptr_eq(guest, &self.guest));
+        self.room.0.lock().retain(|guest| !Arc::ptr_eq(guest, &self.guest));
     }
 }
 
@@ -255,9 +243,9 @@ mod tests {
         let (_latest, had_to_go) = room.enter(source(2)).unwrap();
         assert!(had_to_go && crowd[1].guest.leave.is_cancelled(), "the oldest that asks nothing");
         assert!(!crowd[0].guest.leave.is_cancelled() && !other.guest.leave.is_cancelled());
-        assert_eq!(room.guests().len(), MOST_FROM_ONE + 1);
+        assert_eq!(room.0.lock().len(), MOST_FROM_ONE + 1);
         drop(crowd);
-        assert_eq!(room.guests().len(), 2);
+        assert_eq!(room.0.lock().len(), 2);
     }
 
     #[test]

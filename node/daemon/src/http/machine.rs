@@ -12,7 +12,7 @@ use sublet_api::{
 use sublet_engine::services::migration::MigrationTerms;
 use sublet_market::{Snapshot, SnapshotAction};
 
-use super::{bids, error::ApiError, leases};
+use super::{bids, error::Reply, leases};
 use crate::state::ApiState;
 
 /// Answers when the machine is as it is wanted.
@@ -20,7 +20,7 @@ pub(super) async fn power(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<PowerOrder>,
-) -> Result<Json<LeaseInfo>, ApiError> {
+) -> Reply<LeaseInfo> {
     if state.is_anothers(id)? {
         state.services.grants.set_power_of_another(id, body.power).await?;
     } else {
@@ -35,7 +35,7 @@ pub(super) async fn migrate(
     Path(id): Path<B256>,
     Query(options): Query<MigrateOptions>,
     Json(body): Json<Migrate>,
-) -> Result<Json<BidInfo>, ApiError> {
+) -> Reply<BidInfo> {
     let (purchase, explanation) = state.services.migrations.migrate(id, terms(&options, body)).await?;
     Ok(Json(bids::info(purchase, Some(&explanation))))
 }
@@ -45,7 +45,7 @@ pub(super) async fn check_migration(
     Path(id): Path<B256>,
     Query(options): Query<MigrateOptions>,
     Json(body): Json<Migrate>,
-) -> Result<Json<FullBidCheck>, ApiError> {
+) -> Reply<FullBidCheck> {
     Ok(Json(bids::checked(state.services.migrations.check(id, terms(&options, body)).await?)))
 }
 
@@ -53,35 +53,28 @@ fn terms(options: &MigrateOptions, Migrate { provider, traits, max_rate, live }:
     MigrationTerms { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports }
 }
 
-async fn act(state: &ApiState, id: B256, action: SnapshotAction) -> Result<Json<Vec<Snapshot>>, ApiError> {
-    Ok(Json(state.buyer.snapshots(id, action).await?))
-}
-
-pub(super) async fn snapshots(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<Vec<Snapshot>>, ApiError> {
-    act(&state, id, SnapshotAction::List).await
+pub(super) async fn snapshots(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<Snapshot>> {
+    Ok(Json(state.buyer.snapshots(id, SnapshotAction::List).await?))
 }
 
 pub(super) async fn take_snapshot(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<NewSnapshot>,
-) -> Result<Json<Vec<Snapshot>>, ApiError> {
-    act(&state, id, SnapshotAction::Take(body.name)).await
+) -> Reply<Vec<Snapshot>> {
+    Ok(Json(state.buyer.snapshots(id, SnapshotAction::Take(body.name)).await?))
 }
 
 pub(super) async fn restore_snapshot(
     State(state): State<ApiState>,
     Path((id, name)): Path<(B256, String)>,
-) -> Result<Json<Vec<Snapshot>>, ApiError> {
-    act(&state, id, SnapshotAction::Restore(name)).await
+) -> Reply<Vec<Snapshot>> {
+    Ok(Json(state.buyer.snapshots(id, SnapshotAction::Restore(name)).await?))
 }
 
 pub(super) async fn delete_snapshot(
     State(state): State<ApiState>,
     Path((id, name)): Path<(B256, String)>,
-) -> Result<Json<Vec<Snapshot>>, ApiError> {
-    act(&state, id, SnapshotAction::Delete(name)).await
+) -> Reply<Vec<Snapshot>> {
+    Ok(Json(state.buyer.snapshots(id, SnapshotAction::Delete(name)).await?))
 }

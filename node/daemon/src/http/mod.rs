@@ -6,6 +6,7 @@
 mod access;
 mod addresses;
 mod allowances;
+mod api_listeners;
 mod applications;
 mod assets;
 mod bids;
@@ -15,7 +16,6 @@ mod conditions;
 mod confidential;
 mod credentials;
 mod deployments;
-mod doors;
 mod drain;
 pub mod end_cost;
 pub(crate) mod error;
@@ -57,7 +57,7 @@ mod tunnel;
 mod usage;
 pub mod visitors;
 mod volumes;
-pub mod waiting;
+pub(crate) mod waiting;
 pub mod wallet;
 mod websocket;
 mod workloads;
@@ -74,18 +74,20 @@ use axum::{
 use sublet_api::types::{BookSize, Status};
 use sublet_base::home::{Home, HomeError, write_atomic};
 use sublet_infra::MAX_DOCUMENT_BYTES;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    access::Access, doors::OverTls, error::ApiError, events::Feed, routes::Routes, visitors::Visitors,
+    access::Access,
+    api_listeners::OverTls,
+    error::{ApiError, Reply},
+    events::Feed,
+    visitors::Visitors,
 };
 use crate::{doctor, tls::TlsError};
 
 pub use crate::state::ApiState;
 
-pub(crate) use self::access::shows;
-pub use self::doors::Doors;
+pub(crate) use self::{access::shows, api_listeners::ApiListeners, routes::Routes};
 
 /// The largest request body: a bid with 16 ssh keys is below 20 KiB.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -122,27 +124,14 @@ pub enum ServeError {
     Home(#[from] HomeError),
 }
 
-/// Takes the port.
-async fn bind(listen: SocketAddr) -> Result<TcpListener, ServeError> {
-    TcpListener::bind(listen).await.map_err(|source| ServeError::Bind { address: listen, source })
-}
-
-/// Serves at `doors` until `stop`, and writes down where. What is `open` needs no token, and is served on loopback only.
-pub fn serve(
-    doors: Doors,
+/// All routes of a running node, and the task that feeds its event stream until `stop`.
+pub(crate) fn node_routes(
     state: ApiState,
-    open: Router,
-    visitors: Visitors,
-    stop: CancellationToken,
-) -> Result<(SocketAddr, impl Future<Output = ()>), ServeError> {
-    let home = state.home.clone();
+    stop: &CancellationToken,
+) -> Result<(Routes, impl Future<Output = ()> + use<>), HomeError> {
     let feed = Feed::new()?;
-    let watcher = events::watch(state.clone(), Arc::clone(&feed), stop.clone());
-    let routes = engine_routes(state).merge(events::routes(feed, stop.clone()));
-    let (address, server) = serve_routes(doors, &home, routes, open, visitors, stop)?;
-    Ok((address, async {
-        tokio::join!(server, watcher);
-    }))
+    let poller = events::poll(state.clone(), Arc::clone(&feed), stop.clone());
+    Ok((engine_routes(state).merge(events::routes(feed, stop.clone())), poller))
 }
 
 /// The API without a listener or the event stream, for callers in this process. It needs the home's token all the same.
@@ -168,9 +157,9 @@ async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Nex
     next.run(request).await
 }
 
-/// The same with routes of the caller's choice, which are for those who show the home's token.
-fn serve_routes(
-    doors: Doors,
+/// Serves until `stop`, and writes the address to the home. `routes` need a token. `open` needs none, and is served on loopback only.
+pub(crate) fn serve(
+    listeners: ApiListeners,
     home: &Home,
     routes: Routes,
     open: Router,
@@ -178,16 +167,16 @@ fn serve_routes(
     stop: CancellationToken,
 ) -> Result<(SocketAddr, impl Future<Output = ()> + use<>), ServeError> {
     let token: Arc<str> = home.token()?.as_str().into();
-    let address = doors.address()?;
+    let address = listeners.address()?;
     write_atomic(&home.api_address(), &format!("{address}\n"), 0o600)?;
     let hello = hello::routes(&token, address);
     let routes = routes.layer(middleware::from_fn_with_state(Arc::<once::Done>::default(), once::by_key));
-    let guarded = Access::new(home, address, doors.url())?.guard(routes).merge(assets::routes());
+    let guarded = Access::new(home, address, listeners.url())?.guard(routes).merge(assets::routes());
     let outside =
         |app: Router| app.layer(middleware::from_fn(refusal::in_json)).layer(map_response(for_no_other_site));
     let remote = outside(guarded.clone().layer(Extension(OverTls)));
     let local = outside(guarded.merge(hello).merge(open)).layer(middleware::from_fn(legacy::adapt_errors));
-    Ok((address, doors.serve(local, remote, visitors, stop)))
+    Ok((address, listeners.serve(local, remote, visitors, stop)))
 }
 
 /// Tells browsers that pages of other sites get nothing of an answer, not even whether there is a node here: an image of it does
@@ -202,9 +191,9 @@ async fn for_no_other_site(mut response: Response) -> Response {
     response
 }
 
-async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError> {
+async fn status(State(state): State<ApiState>) -> Reply<Status> {
     let core = &state.core;
-    let p2p = core.p2p.status().await.map_err(|e| ApiError::internal(&e))?;
+    let p2p = core.p2p.status().await.map_err(ApiError::internal)?;
     let book = {
         let book = core.market.book();
         BookSize { offers: book.offer_count(), bids: book.bid_count() }
@@ -230,6 +219,6 @@ async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError>
             .ok()
             .map(|key| key.trim().into()),
         book,
-        gossip: serde_json::to_value(p2p.counters).map_err(|e| ApiError::internal(&e))?,
+        gossip: serde_json::to_value(p2p.counters).map_err(ApiError::internal)?,
     }))
 }

@@ -8,25 +8,19 @@ use sublet_api::nets::{CreateNet, DeletedNet, NetInfo, NetMachine};
 use sublet_engine::services::nets::Member;
 use sublet_store::Net;
 
-use super::error::ApiError;
+use super::error::Reply;
 use crate::state::ApiState;
 
-pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<NetInfo>>, ApiError> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<NetInfo>> {
     let nets = state.services.nets.all()?;
     Ok(Json(nets.into_iter().map(|(net, members)| info(&net, members)).collect()))
 }
 
-pub(super) async fn create(
-    State(state): State<ApiState>,
-    Json(body): Json<CreateNet>,
-) -> Result<Json<NetInfo>, ApiError> {
+pub(super) async fn create(State(state): State<ApiState>, Json(body): Json<CreateNet>) -> Reply<NetInfo> {
     Ok(Json(info(&state.services.nets.create(&body.name)?, Vec::new())))
 }
 
-pub(super) async fn remove(
-    State(state): State<ApiState>,
-    Path(name): Path<String>,
-) -> Result<Json<DeletedNet>, ApiError> {
+pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<DeletedNet> {
     state.services.nets.delete(&name)?;
     Ok(Json(DeletedNet { name, deleted: true }))
 }

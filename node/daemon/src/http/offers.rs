@@ -16,7 +16,10 @@ use sublet_api::{
 use sublet_market::{Offer, OfferTerms, Resources, offer_policy::OfferPolicy, sla::Uptime, storage};
 use sublet_store::OfferTemplate;
 
-use super::{error::ApiError, parts::part};
+use super::{
+    error::{ApiError, Reply},
+    parts::part,
+};
 use crate::state::ApiState;
 
 pub(super) async fn list(
@@ -66,7 +69,7 @@ fn answer(state: &ApiState, template: &OfferTemplate) -> Result<Response, ApiErr
 /// Refuses an ambiguous timetable, and a price in tokens beside a rule, which would be ignored.
 fn check_policy(has_price: bool, policy: Option<&OfferPolicy>) -> Result<(), ApiError> {
     if let Some(timetable) = policy.and_then(|policy| policy.timetable.as_ref()) {
-        timetable.check().map_err(|error| ApiError::invalid(&error.to_string()))?;
+        timetable.check().map_err(ApiError::invalid)?;
     }
     if has_price && policy.is_some_and(|policy| policy.price.is_some()) {
         return Err(ApiError::invalid(
@@ -145,10 +148,7 @@ pub(super) async fn change(
 }
 
 /// Has a provider boot a unit of an offer, which proves what it has.
-pub(super) async fn try_one(
-    State(state): State<ApiState>,
-    Path(series): Path<String>,
-) -> Result<Json<TrialInfo>, ApiError> {
+pub(super) async fn try_one(State(state): State<ApiState>, Path(series): Path<String>) -> Reply<TrialInfo> {
     let series = number(&series)?;
     let digest = {
         let book = state.core.market.book();
@@ -168,7 +168,7 @@ pub(super) async fn try_one(
 }
 
 /// What this node lets, and how buyers were answered.
-pub(super) async fn selling(State(state): State<ApiState>) -> Result<Json<Selling>, ApiError> {
+pub(super) async fn selling(State(state): State<ApiState>) -> Reply<Selling> {
     let (capacity, held) = state.require_provider()?.capacity().await?;
     Ok(Json(Selling { capacity, held, asks: state.core.counters.asks() }))
 }
@@ -176,7 +176,7 @@ pub(super) async fn selling(State(state): State<ApiState>) -> Result<Json<Sellin
 pub(super) async fn cancel(
     State(state): State<ApiState>,
     Path(series): Path<String>,
-) -> Result<Json<CancelledOffer>, ApiError> {
+) -> Reply<CancelledOffer> {
     let number = number(&series)?;
     state.require_provider()?.cancel_offer(number)?;
     Ok(Json(CancelledOffer { series: series_name(number), cancelled: true }))

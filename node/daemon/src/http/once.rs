@@ -73,7 +73,7 @@ pub(super) async fn by_key(State(done): State<Arc<Done>>, request: Request, next
     // The route has its own limit, which may be lower.
     let Ok(body) = to_bytes(body, MAX_DOCUMENT_BODY_BYTES).await else {
         let text = format!("the body has more than {MAX_DOCUMENT_BODY_BYTES} bytes: send less");
-        return ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "invalid", &text).into_response();
+        return ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "invalid", text).into_response();
     };
     let deed = done.deed(keccak256(name), keccak256(&body));
     if deed.body != keccak256(&body) {
@@ -90,7 +90,7 @@ pub(super) async fn by_key(State(done): State<Arc<Done>>, request: Request, next
             response.headers_mut().extend(kind.map(|kind| (header::CONTENT_TYPE, kind)));
             response
         }
-        Err(error) => ApiError::internal(&error).into_response(),
+        Err(error) => ApiError::internal(error).into_response(),
     }
 }
 

@@ -12,7 +12,10 @@ use sublet_api::{
 };
 use sublet_market::{relay::Direction, sponsor::VoucherTerms};
 
-use super::{error::ApiError, routes::Routes};
+use super::{
+    error::{ApiError, Reply},
+    routes::Routes,
+};
 use crate::state::ApiState;
 
 pub(super) fn routes() -> Routes<ApiState> {
@@ -26,12 +29,12 @@ pub(super) fn routes() -> Routes<ApiState> {
         .serve(api::reclaim(), reclaim)
 }
 
-async fn relay_fee(State(state): State<ApiState>) -> Result<Json<RelayFee>, ApiError> {
+async fn relay_fee(State(state): State<ApiState>) -> Reply<RelayFee> {
     let (relayer, fee) = state.services.gasless.lowest_fee(Direction::Deposit).await?;
     Ok(Json(RelayFee { relayer, fee: Amount(fee) }))
 }
 
-async fn held(State(state): State<ApiState>) -> Result<Json<HeldVoucher>, ApiError> {
+async fn held(State(state): State<ApiState>) -> Reply<HeldVoucher> {
     let voucher = match state.core.held_voucher().await? {
         Some(voucher) => Some(VoucherInfo::new(voucher, time_after_reading(&state).await?)),
         None => None,
@@ -39,7 +42,7 @@ async fn held(State(state): State<ApiState>) -> Result<Json<HeldVoucher>, ApiErr
     Ok(Json(HeldVoucher { voucher }))
 }
 
-async fn list(State(state): State<ApiState>) -> Result<Json<Vec<VoucherInfo>>, ApiError> {
+async fn list(State(state): State<ApiState>) -> Reply<Vec<VoucherInfo>> {
     let all = state.services.sponsors.all().await?;
     let now = time_after_reading(&state).await?;
     Ok(Json(all.into_iter().map(|voucher| VoucherInfo::new(voucher, now)).collect()))
@@ -50,10 +53,7 @@ async fn time_after_reading(state: &ApiState) -> Result<u64, ApiError> {
     Ok(state.core.chain.head().await?.timestamp.max(state.core.now()))
 }
 
-async fn create(
-    State(state): State<ApiState>,
-    Json(new): Json<NewVoucher>,
-) -> Result<Json<VoucherInfo>, ApiError> {
+async fn create(State(state): State<ApiState>, Json(new): Json<NewVoucher>) -> Reply<VoucherInfo> {
     if new.holder.is_zero() || new.daily_limit == Some(Amount(0)) {
         return Err(ApiError::invalid(
             "a voucher needs a holder, and its daily limit must be null or above zero",
@@ -69,15 +69,12 @@ async fn create(
     Ok(Json(VoucherInfo::new(made, state.core.now())))
 }
 
-async fn revoke(
-    State(state): State<ApiState>,
-    Path(account): Path<Address>,
-) -> Result<Json<VoucherInfo>, ApiError> {
+async fn revoke(State(state): State<ApiState>, Path(account): Path<Address>) -> Reply<VoucherInfo> {
     let ended = state.services.sponsors.revoke(account).await?;
     Ok(Json(VoucherInfo::new(ended, time_after_reading(&state).await?)))
 }
 
-async fn interruptible(State(state): State<ApiState>) -> Result<Json<Vec<InterruptibleInfo>>, ApiError> {
+async fn interruptible(State(state): State<ApiState>) -> Reply<Vec<InterruptibleInfo>> {
     let all = state.require_provider()?.interruptible().await?.into_iter().map(|one| InterruptibleInfo {
         lease: one.lease,
         notice: one.notice,
@@ -87,10 +84,7 @@ async fn interruptible(State(state): State<ApiState>) -> Result<Json<Vec<Interru
     Ok(Json(all.collect()))
 }
 
-async fn reclaim(
-    State(state): State<ApiState>,
-    Json(body): Json<Reclaim>,
-) -> Result<Json<Vec<InterruptibleInfo>>, ApiError> {
+async fn reclaim(State(state): State<ApiState>, Json(body): Json<Reclaim>) -> Reply<Vec<InterruptibleInfo>> {
     let provider = state.require_provider()?;
     body.lease.map_or_else(|| provider.reclaim_all(), |id| provider.reclaim(id))?;
     interruptible(State(state)).await

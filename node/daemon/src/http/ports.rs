@@ -9,7 +9,7 @@ use sublet_api::types::{ChangePorts, NewTicket, PortLists, PublishPort, TicketIn
 use sublet_market::{PortAction, PublishedPort, ports::PortChange};
 use sublet_store::GivenTicket;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
 fn info(given: GivenTicket) -> TicketInfo {
@@ -18,10 +18,7 @@ fn info(given: GivenTicket) -> TicketInfo {
     TicketInfo { id: format!("{number:016x}"), port, to: guest, until, ticket: text }
 }
 
-pub(super) async fn tickets(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<Vec<TicketInfo>>, ApiError> {
+pub(super) async fn tickets(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<TicketInfo>> {
     Ok(Json(state.buyer.tickets(id)?.into_iter().map(info).collect()))
 }
 
@@ -29,14 +26,14 @@ pub(super) async fn share(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<NewTicket>,
-) -> Result<Json<TicketInfo>, ApiError> {
+) -> Reply<TicketInfo> {
     Ok(Json(info(state.buyer.share(id, body.port, body.to, body.seconds).await?)))
 }
 
 pub(super) async fn unshare(
     State(state): State<ApiState>,
     Path((id, ticket)): Path<(B256, String)>,
-) -> Result<Json<Vec<TicketInfo>>, ApiError> {
+) -> Reply<Vec<TicketInfo>> {
     let number = u64::from_str_radix(&ticket, 16)
         .map_err(|_| ApiError::invalid("a ticket's id is 16 hexadecimal digits, as the list shows it"))?;
     state.buyer.unshare(id, number).await?;
@@ -47,7 +44,7 @@ pub(super) async fn change(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<ChangePorts>,
-) -> Result<Json<PortLists>, ApiError> {
+) -> Reply<PortLists> {
     let change = PortChange { open: (&body.open).into(), close: (&body.close).into() };
     state.workloads.check_unused(id, &change.close)?;
     let open = Box::pin(state.buyer.change_ports(id, &change)).await?;
@@ -55,28 +52,24 @@ pub(super) async fn change(
     Ok(Json((&open).into()))
 }
 
-async fn act(state: &ApiState, id: B256, action: PortAction) -> Result<Json<Vec<PublishedPort>>, ApiError> {
-    Ok(Json(state.buyer.publish(id, action).await?))
-}
-
 pub(super) async fn published(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
-) -> Result<Json<Vec<PublishedPort>>, ApiError> {
-    act(&state, id, PortAction::List).await
+) -> Reply<Vec<PublishedPort>> {
+    Ok(Json(state.buyer.publish(id, PortAction::List).await?))
 }
 
 pub(super) async fn publish(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
     Json(body): Json<PublishPort>,
-) -> Result<Json<Vec<PublishedPort>>, ApiError> {
-    act(&state, id, PortAction::Publish { port: body.port, by_name: body.http }).await
+) -> Reply<Vec<PublishedPort>> {
+    Ok(Json(state.buyer.publish(id, PortAction::Publish { port: body.port, by_name: body.http }).await?))
 }
 
 pub(super) async fn unpublish(
     State(state): State<ApiState>,
     Path((id, port)): Path<(B256, u16)>,
-) -> Result<Json<Vec<PublishedPort>>, ApiError> {
-    act(&state, id, PortAction::Unpublish(port)).await
+) -> Reply<Vec<PublishedPort>> {
+    Ok(Json(state.buyer.publish(id, PortAction::Unpublish(port)).await?))
 }

@@ -12,14 +12,14 @@ use sublet_api::providers::{ProviderProfile, short_name};
 use sublet_chain::TrackRecords;
 use sublet_market::sla::Uptime;
 
-use super::error::{ApiError, to_its_end};
+use super::error::{ApiError, Reply, to_its_end};
 use crate::state::ApiState;
 
-pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ProviderProfile>>, ApiError> {
+pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<ProviderProfile>> {
     // A client that does not wait finds the records in the cache next time.
     let (cache, chain) = (Arc::clone(&state.market_records), state.core.chain.clone());
     let records = to_its_end(Box::pin(async move { Ok(cache.get(&chain).await) })).await?;
-    let records = records.map_err(|why| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", &why))?;
+    let records = records.map_err(|why| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", why))?;
     let uptimes = state.services.uptime.uptimes()?;
     let sellers: BTreeMap<Address, u64> = {
         let book = state.core.market.book();
@@ -35,7 +35,7 @@ pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<Provi
 pub(super) async fn show(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
-) -> Result<Json<ProviderProfile>, ApiError> {
+) -> Reply<ProviderProfile> {
     let chain = &state.core.chain;
     let (points, records) = (chain.maker(address).await?.points, chain.track_records(Some(address)).await?);
     Ok(Json(profile(address, points, state.services.uptime.uptimes()?.get(&address), &records)))

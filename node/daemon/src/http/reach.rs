@@ -4,11 +4,11 @@ use axum::{Json, extract::State};
 use sublet_api::reach::{ReachReport, Reached, Router, Serves};
 use sublet_p2p::{Mapping, P2pStatus, Reachable};
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
-pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<ReachReport>, ApiError> {
-    let status = state.core.p2p.status().await.map_err(|e| ApiError::internal(&e))?;
+pub(super) async fn show(State(state): State<ApiState>) -> Reply<ReachReport> {
+    let status = state.core.p2p.status().await.map_err(ApiError::internal)?;
     Ok(Json(report(&status)))
 }
 

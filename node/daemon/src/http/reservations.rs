@@ -20,17 +20,17 @@ use sublet_engine::{
     services::reserved::{Held, Issuer, NewSeries, Order, ReservationError, Reserved},
 };
 use sublet_market::{
-    given,
+    bounds,
     reserved::{Lot, ReservationId, Wish},
 };
 
 use super::{
-    error::{ApiError, to_its_end},
+    error::{ApiError, Reply, to_its_end},
     routes::Routes,
 };
 use crate::state::ApiState;
 
-type All = Result<Json<Vec<ReservationInfo>>, ApiError>;
+type All = Reply<Vec<ReservationInfo>>;
 
 pub(super) fn routes() -> Routes<ApiState> {
     Routes::new()
@@ -87,20 +87,17 @@ where
 }
 
 fn check_units(units: Option<u32>) -> Result<(), EngineError> {
-    Ok(units.map_or(Ok(()), |units| given::UNITS.check(units))?)
+    Ok(units.map_or(Ok(()), |units| bounds::UNITS.check(units))?)
 }
 
-async fn offers(State(state): State<ApiState>) -> Result<Json<Vec<ReservationOffer>>, ApiError> {
+async fn offers(State(state): State<ApiState>) -> Reply<Vec<ReservationOffer>> {
     Ok(Json(Box::pin(state.services.reserved.board.lots()).await?.into_iter().map(Into::into).collect()))
 }
 
-async fn quote(
-    State(state): State<ApiState>,
-    Json(wish): Json<ReservationWish>,
-) -> Result<Json<ReservationQuote>, ApiError> {
+async fn quote(State(state): State<ApiState>, Json(wish): Json<ReservationWish>) -> Reply<ReservationQuote> {
     let ReservationWish { unit, units, traits, provider, min_return_bps, .. } = wish;
     check_units(Some(units))?;
-    given::LEASE.check(wish.duration).map_err(EngineError::from)?;
+    bounds::LEASE.check(wish.duration).map_err(EngineError::from)?;
     let start = wish.start.unwrap_or_default().max(state.core.now());
     let (end, max_price) = (start.saturating_add(wish.duration.into()), wish.max_price.map(|price| price.0));
     let wish = Wish { unit, units, traits, start, end, provider, max_price, min_return_bps };
@@ -161,7 +158,7 @@ fn issuer(state: &ApiState) -> Result<Arc<Issuer>, ApiError> {
     state.services.reserved.issuer.clone().ok_or_else(|| ApiError::invalid("this node sells no machines"))
 }
 
-async fn issued(State(state): State<ApiState>) -> Result<Json<Vec<IssuedInfo>>, ApiError> {
+async fn issued(State(state): State<ApiState>) -> Reply<Vec<IssuedInfo>> {
     let all = Box::pin(issuer(&state)?.all()).await?.into_iter().map(|(issued, unsold)| {
         let series = issued.series;
         let unsold =
@@ -176,15 +173,12 @@ async fn issued(State(state): State<ApiState>) -> Result<Json<Vec<IssuedInfo>>, 
     Ok(Json(all.collect()))
 }
 
-async fn one_issued(state: ApiState, number: u32) -> Result<Json<IssuedInfo>, ApiError> {
+async fn one_issued(state: ApiState, number: u32) -> Reply<IssuedInfo> {
     let found = issued(State(state)).await?.0.into_iter().find(|one| one.series.number == number);
     Ok(Json(found.ok_or_else(|| EngineError::from(ReservationError::NotShown))?))
 }
 
-async fn issue(
-    State(state): State<ApiState>,
-    Json(body): Json<IssueSeries>,
-) -> Result<Json<IssuedInfo>, ApiError> {
+async fn issue(State(state): State<ApiState>, Json(body): Json<IssueSeries>) -> Reply<IssuedInfo> {
     let IssueSeries { unit, units, traits, start, hours, price, bond_bps, return_bps } = body;
     let new = NewSeries {
         unit,
@@ -201,10 +195,7 @@ async fn issue(
     one_issued(state, number).await
 }
 
-async fn retire(
-    State(state): State<ApiState>,
-    Path(number): Path<u32>,
-) -> Result<Json<IssuedInfo>, ApiError> {
+async fn retire(State(state): State<ApiState>, Path(number): Path<u32>) -> Reply<IssuedInfo> {
     let issuer = issuer(&state)?;
     to_its_end(Box::pin(async move { issuer.retire(number).await })).await?;
     one_issued(state, number).await

@@ -15,7 +15,7 @@ use tower::{Layer, Service};
 use super::error::ApiError;
 
 /// Endpoints with their handlers.
-pub(super) struct Routes<S = ()> {
+pub(crate) struct Routes<S = ()> {
     router: Router<S>,
     served: Vec<Description>,
 }

@@ -7,15 +7,15 @@ use sublet_api::types::StoreCopy;
 use sublet_base::home::Home;
 use sublet_store::Store;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
-pub(super) async fn copy(State(state): State<ApiState>) -> Result<Json<StoreCopy>, ApiError> {
+pub(super) async fn copy(State(state): State<ApiState>) -> Reply<StoreCopy> {
     copy_of(state.core.store.clone(), &state.home).await
 }
 
 /// Copies the store to a new file in the home, which belongs to whoever asked.
-pub(super) async fn copy_of(store: Store, home: &Home) -> Result<Json<StoreCopy>, ApiError> {
+pub(super) async fn copy_of(store: Store, home: &Home) -> Reply<StoreCopy> {
     static COPIES: AtomicU64 = AtomicU64::new(0);
     let name = format!("copy-{}-{}.redb", std::process::id(), COPIES.fetch_add(1, Ordering::Relaxed));
     let path = home.path().join(name);
@@ -28,6 +28,6 @@ pub(super) async fn copy_of(store: Store, home: &Home) -> Result<Json<StoreCopy>
         }
         copied
     });
-    copied.await.map_err(|error| ApiError::internal(&error))??;
+    copied.await.map_err(ApiError::internal)??;
     Ok(Json(StoreCopy { path }))
 }

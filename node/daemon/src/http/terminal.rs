@@ -53,7 +53,7 @@ pub(super) async fn open(
     let command = ssh_to(&state, id)?;
     let place = PLACES.try_acquire().map_err(|_| {
         let text = format!("{MOST} terminals are open: close one, or use `sublet lease ssh {id}`");
-        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &text)
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", text)
     })?;
     tokio::spawn(async move {
         let _place = place;
@@ -72,13 +72,13 @@ pub(super) async fn open(
 fn ssh_to(state: &ApiState, id: B256) -> Result<CommandBuilder, ApiError> {
     let purchase = state.core.store.get::<Purchase>(id.as_slice())?;
     let access = purchase.and_then(|purchase| purchase.access).ok_or_else(|| {
-        ApiError::not_found(&format!(
+        ApiError::not_found(format!(
             "no machine of {id} can be logged in to now: see `sublet lease show {id}`"
         ))
     })?;
-    let mut command = ssh::command(&state.home, &ssh::known_hosts(id), &access)
-        .map_err(|error| ApiError::internal(&error))?;
-    let program = std::env::current_exe().map_err(|error| ApiError::internal(&error))?;
+    let mut command =
+        ssh::command(&state.home, &ssh::known_hosts(id), &access).map_err(ApiError::internal)?;
+    let program = std::env::current_exe().map_err(ApiError::internal)?;
     ssh::through_node(&mut command, &program, id);
     command.env("TERM", "xterm-256color");
     Ok(on_terminal(&command))

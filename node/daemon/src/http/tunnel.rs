@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use sublet_adapter::Connection;
 use sublet_api::client::TUNNEL;
 use sublet_engine::streams::BUFFER_BYTES;
-use sublet_market::{Ticket, TunnelTarget, ticket::NoTicket};
+use sublet_market::{Ticket, TunnelTarget};
 use tokio::io::copy_bidirectional_with_sizes;
 
 use super::error::ApiError;
@@ -65,7 +65,7 @@ pub(super) async fn connect_as_guest(
     request: Request,
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
-    let ticket: Ticket = ticket.parse().map_err(|error: NoTicket| ApiError::invalid(&error.to_string()))?;
+    let ticket: Ticket = ticket.parse().map_err(ApiError::invalid)?;
     Ok(join(request, state.buyer.connect_as_guest(&ticket).await?))
 }
 
@@ -74,7 +74,7 @@ fn require_upgrade(request: &Request) -> Result<(), ApiError> {
     if !asked.is_some_and(|protocol| protocol.eq_ignore_ascii_case(TUNNEL)) {
         let text =
             format!("this path answers only to the header `upgrade: {TUNNEL}`: see docs/reference/api.md");
-        return Err(ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", &text));
+        return Err(ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", text));
     }
     Ok(())
 }

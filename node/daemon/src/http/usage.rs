@@ -9,13 +9,10 @@ use sublet_api::types::AnchorInfo;
 use sublet_engine::services::usage::{self, anchors};
 use sublet_market::usage::{UsageChain, UsageProof};
 
-use super::{error::ApiError, leases::unknown};
+use super::{error::Reply, leases::unknown};
 use crate::state::ApiState;
 
-pub(super) async fn records(
-    State(state): State<ApiState>,
-    Path(id): Path<B256>,
-) -> Result<Json<UsageChain>, ApiError> {
+pub(super) async fn records(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<UsageChain> {
     let records = usage::chain(&state.core.store, state.core.chain.domain(), id)?;
     records.map(Json).ok_or_else(|| unknown(id))
 }
@@ -23,11 +20,11 @@ pub(super) async fn records(
 pub(super) async fn proof(
     State(state): State<ApiState>,
     Path((id, number)): Path<(B256, u64)>,
-) -> Result<Json<UsageProof>, ApiError> {
+) -> Reply<UsageProof> {
     Ok(Json(anchors::prove(&state.core.store, state.core.chain.deployment(), id, number)?))
 }
 
-pub(super) async fn anchor(State(state): State<ApiState>) -> Result<Json<AnchorInfo>, ApiError> {
+pub(super) async fn anchor(State(state): State<ApiState>) -> Reply<AnchorInfo> {
     let anchored = state.services.anchors.anchor_usage().await?;
     let records = anchored.as_ref().map_or(0, |anchor| anchor.count);
     let root = anchored.as_ref().map(|anchor| anchor.root);

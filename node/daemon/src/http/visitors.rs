@@ -22,7 +22,7 @@ use crate::metrics::requests::RequestCounters;
 pub struct Visitors {
     /// `None` for a listener that answers to any name.
     hosts: Option<Arc<[String]>>,
-    counters: RequestCounters,
+    pub(super) counters: RequestCounters,
 }
 
 impl Visitors {
@@ -47,13 +47,6 @@ impl Visitors {
     /// Refuses those who mean another host, and counts all.
     pub(super) fn guard(&self, app: Router) -> Router {
         app.layer(middleware::from_fn_with_state(self.clone(), check))
-    }
-
-    /// Counts a connection that was closed for lack of places.
-    pub(super) fn note_dropped(&self, dropped: bool) {
-        if dropped {
-            self.counters.dropped();
-        }
     }
 
     fn are_meant(&self, host: &str) -> bool {

@@ -3,7 +3,6 @@
 use axum::{
     Extension, Json,
     extract::{Path, State},
-    http::StatusCode,
 };
 use sublet_api::{
     types::{Amount, Scope},
@@ -18,17 +17,18 @@ use sublet_engine::{
 };
 use sublet_store::{StoragePlan, Volume, VolumeTarget};
 
-use super::{access::Caller, error::ApiError};
+use super::{
+    access::Caller,
+    error::{ApiError, Reply},
+};
 use crate::state::ApiState;
 
 const MARKET: &str = "market";
 
-type Answer = Result<Json<VolumeInfo>, ApiError>;
-
 pub(super) async fn list(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
-) -> Result<Json<Vec<VolumeInfo>>, ApiError> {
+) -> Reply<Vec<VolumeInfo>> {
     Ok(Json(
         state.services.volumes.all()?.into_iter().map(|status| info(&state, status, caller.scope)).collect(),
     ))
@@ -38,11 +38,14 @@ pub(super) async fn show(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-) -> Answer {
+) -> Reply<VolumeInfo> {
     Ok(Json(info(&state, state.services.volumes.one(&name)?, caller.scope)))
 }
 
-pub(super) async fn create(State(state): State<ApiState>, Json(body): Json<VolumeRequest>) -> Answer {
+pub(super) async fn create(
+    State(state): State<ApiState>,
+    Json(body): Json<VolumeRequest>,
+) -> Reply<VolumeInfo> {
     let (change, key) = (change_of(body.settings)?, body.key.map(|key| key.0));
     changed(&state, state.services.volumes.create(&body.name, change, key).await)
 }
@@ -51,44 +54,41 @@ pub(super) async fn change(
     State(state): State<ApiState>,
     Path(name): Path<String>,
     Json(body): Json<VolumeSettings>,
-) -> Answer {
+) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.change(&name, change_of(body)?).await)
 }
 
-pub(super) async fn back_up(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+pub(super) async fn back_up(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.request_backup(&name))
 }
 
 pub(super) async fn restore(
     State(state): State<ApiState>,
     Path((name, backup)): Path<(String, String)>,
-) -> Answer {
+) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.roll_back(&name, &backup).await)
 }
 
-pub(super) async fn check(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+pub(super) async fn check(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.request_check(&name))
 }
 
-pub(super) async fn detach(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+pub(super) async fn detach(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.detach(&name))
 }
 
-pub(super) async fn forget(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+pub(super) async fn forget(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.delete(&name, true).await)
 }
 
-pub(super) async fn delete(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+pub(super) async fn delete(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeInfo> {
     changed(&state, state.services.volumes.delete(&name, false).await)
 }
 
-pub(super) async fn export(
-    State(state): State<ApiState>,
-    Path(name): Path<String>,
-) -> Result<Json<VolumeExport>, ApiError> {
+pub(super) async fn export(State(state): State<ApiState>, Path(name): Path<String>) -> Reply<VolumeExport> {
     let VolumeStatus { volume, repository, .. } = state.services.volumes.export(&name).await?;
     if volume.key.is_empty() {
-        return Err(invalid("the volume has no repository yet: see `sublet volume show`"));
+        return Err(ApiError::invalid("the volume has no repository yet: see `sublet volume show`"));
     }
     let mut variables = vec![("RESTIC_REPOSITORY", repository), ("RESTIC_PASSWORD", volume.key)];
     if let VolumeTarget::Bucket { region, access_key, secret_key, .. } = volume.target {
@@ -101,10 +101,6 @@ pub(super) async fn export(
     let mut export = VolumeExport::default();
     export.environment.extend(variables.into_iter().map(|(name, value)| (name.to_owned(), Secret(value))));
     Ok(Json(export))
-}
-
-fn invalid(text: &str) -> ApiError {
-    ApiError::new(StatusCode::BAD_REQUEST, "invalid", text)
 }
 
 fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
@@ -135,7 +131,7 @@ fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
         })),
         (None, None) => target.map(VolumeTarget::Folder),
         _ => {
-            return Err(invalid(
+            return Err(ApiError::invalid(
                 "a target that begins with s3: and a login go together: give both or neither",
             ));
         }
@@ -155,7 +151,7 @@ fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
     })
 }
 
-fn changed(state: &ApiState, status: Result<VolumeStatus, EngineError>) -> Answer {
+fn changed(state: &ApiState, status: Result<VolumeStatus, EngineError>) -> Reply<VolumeInfo> {
     Ok(Json(info(state, status?, Scope::Trade)))
 }
 

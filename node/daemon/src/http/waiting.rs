@@ -1,11 +1,9 @@
 //! The local API of a node that waits for the chain. It shows the leases that the node remembers, so that their
 //! machines can be logged in to, and says of all else what is missing.
 
-use std::net::SocketAddr;
-
 use alloy_primitives::{Address, B256};
 use axum::{
-    Json, Router,
+    Json,
     extract::{Path, State},
     http::StatusCode,
 };
@@ -18,47 +16,35 @@ use sublet_base::{home::Home, wall};
 use sublet_market::LeaseState;
 use sublet_store::Store;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::{
-    Doors, ServeError,
-    error::ApiError,
+    error::{ApiError, Reply},
     leases::{Records, no_such_lease},
     routes::Routes,
-    serve_routes, store,
-    visitors::Visitors,
+    store,
 };
 
 /// What is known without the chain.
 #[derive(Clone)]
-pub struct Memory {
+pub(crate) struct Memory {
     /// Where the node's files are.
-    pub home: Home,
+    pub(crate) home: Home,
     /// What the node before this one wrote down.
-    pub store: Store,
+    pub(crate) store: Store,
     /// Whose leases they are.
-    pub maker: Address,
+    pub(crate) maker: Address,
     /// Why the chain does not answer.
-    pub problem: watch::Receiver<String>,
+    pub(crate) problem: watch::Receiver<String>,
 }
 
-/// Serves at `doors` until `stop`, and writes down where. What is `open` needs no token.
-pub fn serve(
-    doors: Doors,
-    memory: Memory,
-    open: Router,
-    visitors: Visitors,
-    stop: CancellationToken,
-) -> Result<(SocketAddr, impl Future<Output = ()>), ServeError> {
-    let home = memory.home.clone();
-    let routes = Routes::new()
+pub(crate) fn routes(memory: Memory) -> Routes {
+    Routes::new()
         .serve(api::leases(), list)
         .serve(api::lease(), show)
         .serve(api::conditions(), conditions)
         .serve(api::copy_store(), copy)
         .fallback(refuse)
-        .with_state(memory);
-    serve_routes(doors, &home, routes, open, visitors, stop)
+        .with_state(memory)
 }
 
 impl Memory {
@@ -80,22 +66,22 @@ impl Memory {
     }
 }
 
-async fn list(State(memory): State<Memory>) -> Result<Json<Vec<FullLease>>, ApiError> {
+async fn list(State(memory): State<Memory>) -> Reply<Vec<FullLease>> {
     let leases = memory.records().all()?;
     let leases = leases.into_iter().map(|lease| memory.records().detailed(memory.marked(lease)));
     Ok(Json(leases.collect::<Result<_, _>>()?))
 }
 
-async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Result<Json<FullLease>, ApiError> {
-    let lease = memory.records().one(id)?.ok_or_else(|| ApiError::not_found(&no_such_lease(id)))?;
+async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Reply<FullLease> {
+    let lease = memory.records().one(id)?.ok_or_else(|| ApiError::not_found(no_such_lease(id)))?;
     Ok(Json(memory.records().detailed(memory.marked(lease))?))
 }
 
-async fn conditions(State(memory): State<Memory>) -> Result<Json<Vec<Condition>>, ApiError> {
+async fn conditions(State(memory): State<Memory>) -> Reply<Vec<Condition>> {
     Ok(Json(crate::conditions::of_records(&memory.records())?))
 }
 
-async fn copy(State(memory): State<Memory>) -> Result<Json<StoreCopy>, ApiError> {
+async fn copy(State(memory): State<Memory>) -> Reply<StoreCopy> {
     store::copy_of(memory.store, &memory.home).await
 }
 
@@ -104,5 +90,5 @@ async fn refuse(State(memory): State<Memory>) -> ApiError {
         "{}. Until it answers, only `sublet lease list`, `show` and `ssh` and `sublet home backup` work",
         memory.trouble()
     );
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", &error)
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", error)
 }

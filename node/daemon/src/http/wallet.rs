@@ -14,10 +14,10 @@ use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
 use sublet_market::relay::Direction;
 
-use super::error::ApiError;
+use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
-pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWallet>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>) -> Reply<FullWallet> {
     let wallet = wallet(&state.core.account, state.buyer.floor()).await?;
     let (chain, reserved) = (&state.core.chain, Some(Amount(state.core.reserved()?)));
     let has_validators = chain.deployment().attesting().is_ok();
@@ -48,23 +48,19 @@ pub(crate) async fn wallet(account: &Account, floor: u128) -> Result<Wallet, Eng
 pub(super) async fn deposit(
     State(state): State<ApiState>,
     Json(body): Json<MoveTokens>,
-) -> Result<Json<Vec<FullTransaction>>, ApiError> {
+) -> Reply<Vec<FullTransaction>> {
     transfer(&state, Direction::Deposit, body.amount).await
 }
 
 pub(super) async fn withdraw(
     State(state): State<ApiState>,
     Json(body): Json<MoveTokens>,
-) -> Result<Json<Vec<FullTransaction>>, ApiError> {
+) -> Reply<Vec<FullTransaction>> {
     state.core.check_withdrawal(body.amount.0).await?;
     transfer(&state, Direction::Withdrawal, body.amount).await
 }
 
-async fn transfer(
-    state: &ApiState,
-    direction: Direction,
-    amount: Amount,
-) -> Result<Json<Vec<FullTransaction>>, ApiError> {
+async fn transfer(state: &ApiState, direction: Direction, amount: Amount) -> Reply<Vec<FullTransaction>> {
     let moved = Box::pin(state.services.gasless.transfer(direction, amount.0)).await?;
     after_move(state).await;
     let relayed = moved.relayed.map(|(relayer, fee)| RelayFee { relayer, fee: Amount(fee) });
@@ -79,7 +75,7 @@ async fn transfer(
 pub(super) async fn send(
     State(state): State<ApiState>,
     Json(body): Json<SendTokens>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Reply<Vec<Transaction>> {
     let done = state.core.account.send(body.to, body.amount.0).await?;
     after_move(&state).await;
     Ok(Json(transactions(&done)))
@@ -88,7 +84,7 @@ pub(super) async fn send(
 pub(super) async fn infra(
     State(state): State<ApiState>,
     Json(body): Json<InfraTransaction>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Reply<Vec<Transaction>> {
     let part = match body.part.as_str() {
         "factory" => InfraPart::Factory,
         "application" => InfraPart::Application,
@@ -98,31 +94,25 @@ pub(super) async fn infra(
             let problem = format!(
                 "{other:?} is no part of an application; there are: factory, application, governance, treasury"
             );
-            return Err(ApiError::invalid(&problem));
+            return Err(ApiError::invalid(problem));
         }
     };
     let order = InfraOrder { application: body.application, part, data: body.data, stake: body.stake.0 };
     Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
 }
 
-pub(super) async fn operator(
-    State(state): State<ApiState>,
-    Path(key): Path<Address>,
-) -> Result<Json<Operator>, ApiError> {
+pub(super) async fn operator(State(state): State<ApiState>, Path(key): Path<Address>) -> Reply<Operator> {
     Ok(Json(Operator { key, approved: state.core.account.is_operator(key).await? }))
 }
 
 pub(super) async fn set_operator(
     State(state): State<ApiState>,
     Json(body): Json<Operator>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Reply<Vec<Transaction>> {
     Ok(Json(transactions(&state.core.account.set_operator(body.key, body.approved).await?)))
 }
 
-pub(super) async fn points(
-    State(state): State<ApiState>,
-    Path(address): Path<Address>,
-) -> Result<Json<FullPoints>, ApiError> {
+pub(super) async fn points(State(state): State<ApiState>, Path(address): Path<Address>) -> Reply<FullPoints> {
     Ok(Json(reputation(&state.core.chain, address).await?))
 }
 

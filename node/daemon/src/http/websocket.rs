@@ -26,7 +26,7 @@ pub(super) fn accept(mut request: Request) -> Result<(Response, OnUpgrade), ApiE
     let key = accept_key(request.headers()).ok_or_else(|| {
         let text =
             format!("this path is a web socket with the protocol {PROTOCOL}: see docs/reference/api.md");
-        ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", &text)
+        ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", text)
     })?;
     let headers = [
         (header::CONNECTION, "upgrade"),

@@ -15,27 +15,26 @@ use sublet_engine::services::workloads::NewWorkload;
 use sublet_infra::Reading;
 use sublet_store::{Workload, WorkloadDomain, WorkloadKind, WorkloadPhase};
 
-use super::{access::Caller, deployments, error::ApiError};
+use super::{
+    access::Caller,
+    deployments,
+    error::{ApiError, Reply},
+};
 use crate::state::ApiState;
 
 pub(super) async fn list(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
-) -> Result<Json<Vec<WorkloadInfo>>, ApiError> {
-    state
-        .workloads
-        .all()?
-        .into_iter()
-        .map(|workload| info(&state, workload, caller))
-        .collect::<Result<_, _>>()
-        .map(Json)
+) -> Reply<Vec<WorkloadInfo>> {
+    let all = state.workloads.all()?.into_iter().map(|workload| info(&state, workload, caller));
+    Ok(Json(all.collect::<Result<_, _>>()?))
 }
 
 pub(super) async fn show(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-) -> Result<Json<WorkloadInfo>, ApiError> {
+) -> Reply<WorkloadInfo> {
     info(&state, state.workloads.one(&name)?, caller).map(Json)
 }
 
@@ -43,7 +42,7 @@ pub(super) async fn apply(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Json(body): Json<WorkloadRequest>,
-) -> Result<Json<WorkloadInfo>, ApiError> {
+) -> Reply<WorkloadInfo> {
     let WorkloadRequest {
         document,
         kind,
@@ -82,14 +81,14 @@ pub(super) async fn apply(
     // Syncing a large bundle takes seconds.
     let workloads = Arc::clone(&state.workloads);
     let applied = tokio::task::spawn_blocking(move || workloads.apply(new)).await;
-    info(&state, applied.map_err(|error| ApiError::internal(&error))??, caller).map(Json)
+    info(&state, applied.map_err(ApiError::internal)??, caller).map(Json)
 }
 
 pub(super) async fn remove(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-) -> Result<Json<WorkloadInfo>, ApiError> {
+) -> Reply<WorkloadInfo> {
     info(&state, state.workloads.remove(&name)?, caller).map(Json)
 }
 

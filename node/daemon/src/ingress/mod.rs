@@ -22,7 +22,7 @@ use sublet_market::route::canonical;
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use self::{domains::AcmeDomains, room::Room, visit::Visit};
+use self::{domains::AcmeDomains, proxy::Proxy, room::Room, visit::Visit};
 use crate::{
     config::{HttpIngressConfig, ProviderConfig},
     tls::{Tls, TlsError},
@@ -116,6 +116,7 @@ impl HttpIngress {
         let Self { listener, mut tls, domains } = self;
         let (room, requests, mut visits) = (Arc::<Room>::default(), Arc::<Room>::default(), JoinSet::new());
         let pool = Arc::default();
+        let scheme = if tls.is_some() || domains.is_some() { "https" } else { "http" };
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -130,14 +131,9 @@ impl HttpIngress {
             // Who finds no place is closed at once.
             let Some(place) = room.enter(customer(from.ip())) else { continue };
             let wildcard = tls.as_mut().map(Tls::config);
-            let visit = Visit {
-                routes: Arc::clone(&routes),
-                wildcard,
-                domains: domains.clone(),
-                from: from.ip(),
-                requests: Arc::clone(&requests),
-                pool: Arc::clone(&pool),
-            };
+            let proxy =
+                Proxy::new(Arc::clone(&routes), scheme, from.ip(), Arc::clone(&requests), Arc::clone(&pool));
+            let visit = Visit { routes: Arc::clone(&routes), wildcard, domains: domains.clone(), proxy };
             visits.spawn(async move {
                 let _place = place;
                 let _ = Box::pin(visit.serve(stream)).await;

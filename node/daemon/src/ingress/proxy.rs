@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use axum::body::Body;
+use axum::{body::Body, response::IntoResponse as _};
 use hyper::{
     HeaderMap, Request, Response, StatusCode, Uri, Version,
     body::Incoming,
@@ -222,16 +222,12 @@ fn refused(refusal: TunnelRefusal) -> Response<Body> {
 }
 
 fn rejected(rejection: Rejection) -> Response<Body> {
-    let mut response = plain(StatusCode::SERVICE_UNAVAILABLE, &rejection.to_string());
-    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("10"));
-    response
+    ([(header::RETRY_AFTER, "10")], plain(StatusCode::SERVICE_UNAVAILABLE, &rejection.to_string()))
+        .into_response()
 }
 
 fn plain(status: StatusCode, text: &str) -> Response<Body> {
-    let mut response = Response::new(Body::from(format!("{text}\n")));
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
-    response
+    (status, [(header::CONTENT_TYPE, "text/plain")], format!("{text}\n")).into_response()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! One visitor's connection: TLS chosen by its server name, then HTTP/1.1 or HTTP/2.
 
-use std::{convert::Infallible, io, net::IpAddr, pin::pin, sync::Arc};
+use std::{convert::Infallible, io, pin::pin, sync::Arc};
 
 use hyper::{
     Request,
@@ -24,9 +24,7 @@ use tokio_rustls::{
     server::StartHandshake,
 };
 
-use super::{
-    H2, HEAD_LIMIT, acme::CHALLENGE_PROTOCOL, domains::AcmeDomains, pool::Pool, proxy::Proxy, room::Room,
-};
+use super::{H2, HEAD_LIMIT, acme::CHALLENGE_PROTOCOL, domains::AcmeDomains, proxy::Proxy};
 
 /// Requests at a time on one HTTP/2 connection. Each is a connection to the machine, of which a gateway gets 64.
 const MAX_STREAMS: u32 = 32;
@@ -38,10 +36,7 @@ pub(super) struct Visit {
     /// The operator's own certificate.
     pub(super) wildcard: Option<Arc<ServerConfig>>,
     pub(super) domains: Option<Arc<AcmeDomains>>,
-    pub(super) from: IpAddr,
-    /// The requests of all connections.
-    pub(super) requests: Arc<Room>,
-    pub(super) pool: Arc<Pool>,
+    pub(super) proxy: Arc<Proxy>,
 }
 
 impl Visit {
@@ -49,7 +44,7 @@ impl Visit {
     pub(super) async fn serve(self, mut stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         if self.wildcard.is_none() && self.domains.is_none() {
-            return http1(stream, self.proxy("http")).await;
+            return http1(stream, self.proxy).await;
         }
         let (accepted, hello_bytes) = timeout(HEAD_LIMIT, read_hello(&mut stream)).await??;
         let hello = accepted.client_hello();
@@ -64,16 +59,11 @@ impl Visit {
         let Some(config) = config else { return Ok(()) };
         let stream =
             timeout(HEAD_LIMIT, StartHandshake::from_parts(accepted, stream).into_stream(config)).await??;
-        let proxy = self.proxy("https");
         match stream.get_ref().1.alpn_protocol() {
             Some(CHALLENGE_PROTOCOL) => Ok(()),
-            Some(H2) => http2(stream, proxy).await,
-            _ => http1(stream, proxy).await,
+            Some(H2) => http2(stream, self.proxy).await,
+            _ => http1(stream, self.proxy).await,
         }
-    }
-
-    fn proxy(self, scheme: &'static str) -> Arc<Proxy> {
-        Proxy::new(self.routes, scheme, self.from, self.requests, self.pool)
     }
 
     async fn pass_through(&self, host: &str, hello: &[u8], mut visitor: TcpStream) -> io::Result<()> {

@@ -2,7 +2,7 @@
 //! configuration says so, on a listener of their own. They show counters and no addresses, and change nothing.
 //! What the node owns is shown to who has the token of the metrics.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
     Json, Router,
@@ -11,16 +11,14 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use sublet_engine::{Core, provider::Provider};
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{
     Metrics,
-    disk::Places,
     page::Page,
     readiness::{self, Missing, Readiness},
 };
-use crate::http::shows;
+use crate::{http::shows, state::ApiState};
 
 /// The port is taken.
 #[derive(Debug, thiserror::Error)]
@@ -33,24 +31,15 @@ pub struct BindError {
 }
 
 struct Served {
-    core: Arc<Core>,
+    state: ApiState,
     page: Page,
+    /// Shows the amounts.
     token: Arc<str>,
-    offline_after: Duration,
 }
 
-/// The three paths. `token` shows the amounts, `poll` is how often the node looks at the chain.
-pub fn routes(
-    metrics: Arc<Metrics>,
-    core: Arc<Core>,
-    provider: Option<Arc<Provider>>,
-    places: Places,
-    token: &str,
-    poll: Duration,
-) -> Router {
-    let page = Page::new(metrics, Arc::clone(&core), provider, places);
-    let offline_after = readiness::offline_after(poll);
-    let served = Arc::new(Served { core, page, token: token.into(), offline_after });
+/// The three paths.
+pub(crate) fn routes(metrics: Arc<Metrics>, state: ApiState, token: &str) -> Router {
+    let served = Arc::new(Served { state, page: Page::new(metrics), token: token.into() });
     Router::new()
         .route("/metrics", get(show))
         .route("/healthz", get(|| async { "ok\n" }))
@@ -77,7 +66,7 @@ pub async fn bind(listen: SocketAddr) -> Result<TcpListener, BindError> {
 }
 
 async fn show(State(served): State<Arc<Served>>, headers: HeaderMap) -> Response {
-    match served.page.text().await {
+    match served.page.text(&served.state).await {
         Ok(page) => {
             let text = if shows(&headers, &served.token) { page.full } else { page.open };
             ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text.to_string())
@@ -88,7 +77,7 @@ async fn show(State(served): State<Arc<Served>>, headers: HeaderMap) -> Response
 }
 
 async fn readyz(State(served): State<Arc<Served>>) -> Response {
-    let readiness = readiness::look(&served.core, served.offline_after).await;
+    let readiness = readiness::check(&served.state.core, served.state.config.chain.poll).await;
     let status = if readiness.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(readiness)).into_response()
 }

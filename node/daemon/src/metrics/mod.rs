@@ -1,31 +1,26 @@
 //! Metrics: what this node does, for a Prometheus server to collect.
 //!
 //! The parts of the node count events as they happen, beside what they count ([`Counters`] in the engines);
-//! whatever can be read off the node's state is read when somebody asks for the [`page`], on which libp2p's
-//! own metrics stand as well. [`http`] serves it, and says whether the node is up ([`readiness`]).
+//! whatever can be read off the node's state is read when somebody asks for the page, on which libp2p's
+//! own metrics stand as well. [`http`] serves it, and says whether the node is up and ready.
 //!
 //! `docs/reference/metrics.md` is generated from the names and help texts. Base units only, counters end in `_total`,
 //! nothing is a rate, everything that can be counted starts at 0, and every label has values from a list of ours.
 
 mod book;
-pub mod disk;
-mod functions;
+mod disk;
 pub mod http;
-mod jobs;
 mod money;
 mod network;
 mod openmetrics;
-pub mod page;
-pub mod readiness;
+mod page;
+mod readiness;
 #[cfg(test)]
 mod reference;
 pub mod requests;
-mod resources;
-mod routers;
+mod samples;
 mod state;
-mod sync;
-mod values;
-mod volumes;
+mod workloads;
 
 use std::sync::Arc;
 
@@ -59,7 +54,8 @@ impl Metrics {
         let build =
             new.gauges("sublet_build_info", "Always 1; the label is the running version.", &["version"])?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
-        let (counters, state) = (Arc::new(Counters::new(&registry)?), State::new(new)?);
+        let counters = Arc::new(Counters::new(&registry)?);
+        let state = State::new(&registry)?;
         let requests = RequestMetrics::new(new)?;
         Ok(Self { registry, counters, state, requests })
     }

@@ -10,8 +10,6 @@ use sublet_engine::{
 };
 use sublet_store::ChainLease;
 
-use super::values::float;
-
 /// How all of them begin: the page knows them by it.
 pub(super) const PREFIX: &str = "sublet_wallet_";
 /// The chain is asked for the gas money this often at most: its RPC may cost money, too.
@@ -34,7 +32,7 @@ pub(super) struct MoneyMetrics {
 
 impl MoneyMetrics {
     pub(super) fn new(new: Register<'_>) -> prometheus::Result<Self> {
-        let gauge = |name: &str, help: &str| float(new, &format!("{PREFIX}{name}"), help);
+        let gauge = |name: &str, help: &str| new.register(Gauge::new(format!("{PREFIX}{name}"), help)?);
         Ok(Self {
             free: gauge(
                 "free_ctk",

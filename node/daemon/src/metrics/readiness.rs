@@ -14,58 +14,53 @@ const P2P_LIMIT: Duration = Duration::from_secs(2);
 
 /// What `/readyz` says.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Readiness {
+pub(super) struct Readiness {
     /// Nothing is missing.
-    pub ready: bool,
+    pub(super) ready: bool,
     /// What is missing.
-    pub missing: Vec<Missing>,
+    pub(super) missing: Vec<Missing>,
 }
 
 /// A part that does not work.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Missing {
+pub(super) struct Missing {
     /// `chain`, `network` or `store`.
-    pub part: &'static str,
+    pub(super) part: &'static str,
     /// What is wrong, in words.
-    pub detail: String,
+    pub(super) detail: String,
 }
 
 /// How long no new block may come before the node counts as offline, when the head is asked for every `poll`.
-pub fn offline_after(poll: Duration) -> Duration {
+fn offline_after(poll: Duration) -> Duration {
     poll.saturating_mul(POLLS).max(LEAST_OFFLINE)
 }
 
-/// Looks at the parts now.
-pub async fn look(core: &Core, offline_after: Duration) -> Readiness {
+/// Checks the parts of a node that asks for the chain's head every `poll`.
+pub(super) async fn check(core: &Core, poll: Duration) -> Readiness {
     let network = match tokio::time::timeout(P2P_LIMIT, core.p2p.status()).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("the network task does not answer within {} s", P2P_LIMIT.as_secs())),
+        Ok(status) => status.err().map(|error| error.to_string()),
+        Err(_) => Some(format!("the network task does not answer within {} s", P2P_LIMIT.as_secs())),
     };
-    let store = core.store.check_writable().map_err(|error| error.to_string());
-    judge(core.chain.silence(), offline_after, network, store)
+    let store = core.store.check_writable().err().map(|error| error.to_string());
+    judge(core.chain.silence(), offline_after(poll), network, store)
 }
 
+/// `network` and `store` say what is wrong with these parts.
 fn judge(
     head_age: Duration,
     offline_after: Duration,
-    network: Result<(), String>,
-    store: Result<(), String>,
+    network: Option<String>,
+    store: Option<String>,
 ) -> Readiness {
-    let mut missing = Vec::new();
-    if head_age > offline_after {
-        let detail = format!(
+    let chain = (head_age > offline_after).then(|| {
+        format!(
             "no new block for {} s: check whether the RPC at chain.rpc_url answers and the chain advances",
             head_age.as_secs()
-        );
-        missing.push(Missing { part: "chain", detail });
-    }
-    if let Err(detail) = network {
-        missing.push(Missing { part: "network", detail });
-    }
-    if let Err(detail) = store {
-        missing.push(Missing { part: "store", detail });
-    }
+        )
+    });
+    let parts = [("chain", chain), ("network", network), ("store", store)].into_iter();
+    let missing: Vec<_> =
+        parts.filter_map(|(part, detail)| Some(Missing { part, detail: detail? })).collect();
     Readiness { ready: missing.is_empty(), missing }
 }
 
@@ -80,8 +75,8 @@ mod tests {
         let limit = offline_after(SECOND);
         assert_eq!(limit, 60 * SECOND);
         assert_eq!(offline_after(12 * SECOND), 120 * SECOND);
-        assert!(judge(limit, limit, Ok(()), Ok(())).ready);
-        let offline = judge(limit + SECOND, limit, Ok(()), Ok(()));
+        assert!(judge(limit, limit, None, None).ready);
+        let offline = judge(limit + SECOND, limit, None, None);
         assert!(!offline.ready);
         assert_eq!(offline.missing[0].part, "chain");
         assert!(offline.missing[0].detail.contains("no new block for 61 s"));
@@ -89,7 +84,7 @@ mod tests {
 
     #[test]
     fn all_that_is_missing_is_named() {
-        let lost = judge(100 * SECOND, 60 * SECOND, Err("gone".into()), Err("full".into()));
+        let lost = judge(100 * SECOND, 60 * SECOND, Some("gone".into()), Some("full".into()));
         let parts: Vec<_> = lost.missing.iter().map(|missing| missing.part).collect();
         assert_eq!(parts, ["chain", "network", "store"]);
         let json = serde_json::to_value(&lost).unwrap();

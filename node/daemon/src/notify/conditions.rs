@@ -24,18 +24,13 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const SOME_PEERS: usize = 3;
 
 /// Looks at a node again and again.
+#[derive(Default)]
 pub(super) struct Watcher {
-    /// Who says what gas costs.
-    rpc_url: String,
     money: Vec<Alert>,
     looked: Option<Instant>,
 }
 
 impl Watcher {
-    pub(super) fn new(rpc_url: String) -> Self {
-        Self { rpc_url, money: Vec::new(), looked: None }
-    }
-
     /// All that holds now. What cannot be read now is read the next time.
     pub(super) async fn look(&mut self, state: &ApiState) -> Vec<Alert> {
         let mut alerts = alerts(state);
@@ -43,7 +38,7 @@ impl Watcher {
         let every = if state.core.chain.is_resting() { MONEY_AT_REST } else { MONEY_EVERY };
         if self.looked.is_none_or(|at| at.elapsed() >= every) {
             self.looked = Some(Instant::now());
-            if let Some(money) = money(state, &self.rpc_url).await {
+            if let Some(money) = money(state).await {
                 self.money = money;
             }
         }
@@ -94,10 +89,11 @@ async fn update(state: &ApiState) -> Option<Alert> {
     })
 }
 
-async fn money(state: &ApiState, rpc_url: &str) -> Option<Vec<Alert>> {
+async fn money(state: &ApiState) -> Option<Vec<Alert>> {
     let core = &state.core;
     let wallet = wallet::wallet(&core.account, state.buyer.floor()).await.ok()?;
-    let sight = look_at_endpoint(rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
+    let sight =
+        look_at_endpoint(&state.config.chain.rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
     // A voucher's holder needs no gas, and cannot deposit.
     if core.account.voucher_terms().await.ok()?.is_some() {
         return Some(Vec::new());

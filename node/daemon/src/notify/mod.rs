@@ -9,7 +9,8 @@ mod memory;
 
 use serde::Serialize;
 use sublet_base::wall;
-use sublet_runtime::Runner;
+use sublet_runtime::{Reconciler, Runner};
+use sublet_store::StoreError;
 use tokio_util::sync::CancellationToken;
 
 use self::{conditions::Watcher, memory::Memory};
@@ -51,30 +52,35 @@ impl Alert {
     }
 }
 
-/// Watches and tells until `stop`. What could not be delivered is tried again at the next look.
-pub async fn run(state: ApiState, channels: Channels, stop: CancellationToken) {
+/// Sends alerts until `stop`. The next pass retries what could not be delivered.
+pub(crate) async fn run(state: ApiState, channels: Channels, stop: CancellationToken) {
     let every = state.config.notify.clone().unwrap_or_default().every;
-    let mut watcher = Watcher::new(state.config.chain.rpc_url.clone());
-    let mut runner = Runner::every(every, &stop).delayed();
-    while runner.next().await {
-        let round = async {
-            let now = wall::unix_seconds();
-            let alerts = watcher.look(&state).await;
-            let mut memory = Memory::read(&state.core.store)?;
-            let tell = memory.news(&alerts, channels.names(), now);
-            for (alert, channel) in tell {
-                match channels.tell(channel, &alert).await {
-                    Ok(()) => memory.told(channel, &alert, now),
-                    Err(error) => {
-                        tracing::warn!(event = alert.event, %error, "an alert was not delivered: trying again");
-                        memory.failed(channel, &alert, now);
-                    }
+    let notifier = Notifier { state, channels, watcher: Watcher::default() };
+    Runner::every(every, &stop).delayed().interruptible().run("the alerts", notifier).await;
+}
+
+struct Notifier {
+    state: ApiState,
+    channels: Channels,
+    watcher: Watcher,
+}
+
+impl Reconciler for Notifier {
+    type Error = StoreError;
+
+    async fn pass(&mut self) -> Result<(), StoreError> {
+        let now = wall::unix_seconds();
+        let alerts = self.watcher.look(&self.state).await;
+        let mut memory = Memory::read(&self.state.core.store)?;
+        for (alert, channel) in memory.news(&alerts, self.channels.names(), now) {
+            match self.channels.tell(channel, &alert).await {
+                Ok(()) => memory.told(channel, &alert, now),
+                Err(error) => {
+                    tracing::warn!(event = alert.event, %error, "an alert was not delivered: trying again");
+                    memory.failed(channel, &alert, now);
                 }
             }
-            memory.write(&state.core.store)
-        };
-        if let Some(Err(error)) = Box::pin(stop.run_until_cancelled(round)).await {
-            tracing::warn!(%error, "cannot record which notifications were sent");
         }
+        memory.write(&self.state.core.store)
     }
 }

@@ -15,7 +15,7 @@ use sublet_market::{Snapshot, SnapshotAction, Usage, ports::PortChange};
 
 use super::Hypervisor;
 use crate::{
-    accel, capacity, examine::examine_host, image, keeper, reach::Way, shared::Shared, state::StateDir,
+    accel, capacity, examine::examine_host, image, reach::Way, shared::Shared, state::StateDir, watchdog,
 };
 
 #[async_trait]
@@ -46,7 +46,7 @@ impl PreBoot for Hypervisor {
 #[async_trait]
 impl Watchdog for Hypervisor {
     async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        let note = move |state: &StateDir| keeper::stop_after(&state.lease_dir(lease), left);
+        let note = move |state: &StateDir| watchdog::stop_after(&state.lease_dir(lease), left);
         self.shared.blocking("note when a machine is to stop", note).await
     }
 }

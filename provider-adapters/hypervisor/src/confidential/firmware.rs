@@ -2,9 +2,16 @@
 //!
 //! The layout is that of edk2's `OvmfPkg/ResetVector`, and of QEMU's `docs/specs/sev-guest-firmware.rst`.
 
-use std::{fs::File, io::Read as _, path::Path};
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    path::Path,
+};
 
-use sev::measurement::ovmf::{OVMF, SectionType};
+use sev::{
+    error::MeasurementError,
+    measurement::ovmf::{OVMF, SectionType},
+};
 
 const PAGE_BYTES: usize = 4_096;
 /// The most that QEMU maps below 4 GiB. OVMF has 4 MiB.
@@ -21,28 +28,46 @@ pub(super) const METADATA_GUID: [u8; 16] = 0xcc67_bfa7_8555_5ea7_4798_984a_dc88_
 const HEADER_BYTES: usize = 16;
 const SECTION_BYTES: usize = 12;
 
-/// The SEV-ES reset address of a firmware that can be measured with a kernel's hashes. The text says what is wrong.
-pub(super) fn reset_address(path: &Path) -> Result<u32, String> {
+const WRONG_BUILD: &str = "its firmware is not OVMF's AmdSev build";
+
+/// Why an image's firmware cannot launch a confidential machine.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FirmwareError {
+    #[error("its firmware cannot be read: {0}")]
+    Read(io::Error),
+    #[error("{WRONG_BUILD}: it has no valid SEV metadata")]
+    NoMetadata,
+    #[error("{WRONG_BUILD}: {0}")]
+    Parse(MeasurementError),
+    #[error("{WRONG_BUILD}: it would not verify the kernel")]
+    NoKernelHashes,
+    #[error("{WRONG_BUILD}: its sections are too large")]
+    SectionsTooLarge,
+    #[error("{WRONG_BUILD}: it has no SEV-ES reset address")]
+    NoResetAddress,
+}
+
+/// The SEV-ES reset address of a firmware that can be measured with a kernel's hashes.
+pub(super) fn reset_address(path: &Path) -> Result<u32, FirmwareError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FIRMWARE_BYTES + 1).read_to_end(&mut bytes));
-    read.map_err(|error| format!("its firmware cannot be read: {error}"))?;
-    let other = |why: &dyn std::fmt::Display| format!("its firmware is not OVMF's AmdSev build: {why}");
+    read.map_err(FirmwareError::Read)?;
     if !bytes.len().is_multiple_of(PAGE_BYTES) || check_bounds(&bytes).is_none() {
-        return Err(other(&"it has no valid SEV metadata"));
+        return Err(FirmwareError::NoMetadata);
     }
-    let firmware = OVMF::new(path.to_owned()).map_err(|error| other(&error))?;
+    let firmware = OVMF::new(path.to_owned()).map_err(FirmwareError::Parse)?;
     let sections = firmware.metadata_items();
     let mut hashes =
         sections.iter().filter(|one| one.section_type == SectionType::SnpKernelHashes).peekable();
     let has_hashes = hashes.peek().is_some() && hashes.all(|one| one.size as usize == PAGE_BYTES);
     if !has_hashes || !firmware.is_sev_hashes_table_supported() {
-        return Err(other(&"it would not verify the kernel"));
+        return Err(FirmwareError::NoKernelHashes);
     }
     if sections.iter().map(|one| u64::from(one.size)).sum::<u64>() > MAX_SECTIONS_BYTES {
-        return Err(other(&"its sections are too large"));
+        return Err(FirmwareError::SectionsTooLarge);
     }
     let address = firmware.sev_es_reset_eip().ok().filter(|address| *address != 0);
-    address.ok_or_else(|| other(&"it has no SEV-ES reset address"))
+    address.ok_or(FirmwareError::NoResetAddress)
 }
 
 /// Whether the table, and all metadata that it leads to, are within the file.

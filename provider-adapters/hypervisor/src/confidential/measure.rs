@@ -2,16 +2,38 @@
 
 use std::path::Path;
 
-use sev::measurement::{
-    snp::{SnpMeasurementArgs, snp_calc_launch_digest},
-    vcpu_types::CpuType,
-    vmsa::{GuestFeatures, VMMType},
+use sev::{
+    error::MeasurementError,
+    measurement::{
+        snp::{SnpMeasurementArgs, snp_calc_launch_digest},
+        vcpu_types::CpuType,
+        vmsa::{GuestFeatures, VMMType},
+    },
 };
 use sublet_adapter::AdapterError;
 use sublet_attestation::{ImageMeasurement, Images, emulated};
 
-use super::firmware;
-use crate::image::{FIRMWARE, INITRD, Image, KERNEL};
+use super::firmware::{self, FirmwareError};
+use crate::image::{FIRMWARE, INITRD, Image, KERNEL, ReadError};
+
+/// Why an image cannot be measured.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MeasureError {
+    #[error(transparent)]
+    Image(#[from] ReadError),
+    #[error("it is not confidential")]
+    NotConfidential,
+    #[error("its cmdline is empty, or begins or ends with a space")]
+    UntrimmedCmdline,
+    #[error("its cmdline has {}", emulated::CMDLINE)]
+    EmulatedCmdline,
+    #[error(transparent)]
+    Firmware(#[from] FirmwareError),
+    #[error(transparent)]
+    Digest(#[from] MeasurementError),
+    #[error(transparent)]
+    Hex(#[from] hex::FromHexError),
+}
 
 /// Measures the confidential image in a folder, from its files and not from their recorded sums. `emulated` is always set.
 /// It blocks while it reads the firmware, the kernel and the initrd.
@@ -22,15 +44,15 @@ pub fn measure(image_dir: &Path) -> Result<Images, AdapterError> {
     let both = || {
         let image = Image::read(image_dir)?;
         if !image.is_confidential() {
-            return Err("it is not confidential".to_owned());
+            return Err(MeasureError::NotConfidential);
         }
         // QEMU hashes the command line as it is, and other tools trim it.
         if image.cmdline.trim() != image.cmdline || image.cmdline.is_empty() {
-            return Err("its cmdline is empty, or begins or ends with a space".to_owned());
+            return Err(MeasureError::UntrimmedCmdline);
         }
         // Such a guest would believe its host under a hardware root.
         if image.cmdline.contains(emulated::CMDLINE) {
-            return Err(format!("its cmdline has {}", emulated::CMDLINE));
+            return Err(MeasureError::EmulatedCmdline);
         }
         Ok(Images {
             hardware: of_files(image_dir, &image.cmdline)?,
@@ -50,8 +72,8 @@ pub(super) fn emulated_cmdline(image: &Image) -> String {
     format!("{} {}", image.cmdline, emulated::CMDLINE)
 }
 
-/// The measurement of the files in a folder with a command line. The text says what is wrong.
-pub(super) fn of_files(dir: &Path, cmdline: &str) -> Result<ImageMeasurement, String> {
+/// The measurement of the files in a folder with a command line.
+pub(super) fn of_files(dir: &Path, cmdline: &str) -> Result<ImageMeasurement, MeasureError> {
     let reset_address = firmware::reset_address(&dir.join(FIRMWARE))?;
     let digest = snp_calc_launch_digest(SnpMeasurementArgs {
         // Without processors no VMSA page is measured, so their type and features do not count.
@@ -64,10 +86,6 @@ pub(super) fn of_files(dir: &Path, cmdline: &str) -> Result<ImageMeasurement, St
         append: Some(cmdline),
         ovmf_hash_str: None,
         vmm_type: Some(VMMType::QEMU),
-    });
-    let memory = digest.map_err(|error| error.to_string())?.get_hex_ld().parse();
-    Ok(ImageMeasurement {
-        memory: memory.map_err(|error: hex::FromHexError| error.to_string())?,
-        reset_address,
-    })
+    })?;
+    Ok(ImageMeasurement { memory: digest.get_hex_ld().parse()?, reset_address })
 }

@@ -296,7 +296,7 @@ fn a_damaged_firmware_is_an_error_and_never_a_panic() {
     };
     let good = firmware(0x10);
     for bad in [&[][..], b"short", &[0; 4_096], &good[1..], &firmware(1)] {
-        assert!(with(bad).unwrap_err().contains("not OVMF's AmdSev build"));
+        assert!(with(bad).unwrap_err().to_string().contains("not OVMF's AmdSev build"));
     }
     for at in (0..40).chain(3_950..4_096) {
         for value in [0, 0x11, 0xff] {
@@ -318,10 +318,10 @@ fn a_description_is_confidential_only_if_it_says_so_and_has_the_files() {
         Image::read(&dir)
     };
     assert!(!with("confidential = true", "confidential = false").unwrap().is_confidential());
-    assert!(with("confidential = true", "\nconfidential = 1").unwrap_err().contains("line 2"));
-    assert!(with("\"kernel\"", "\"bios\"").unwrap_err().contains("a confidential image needs"));
+    assert!(with("confidential = true", "\nconfidential = 1").unwrap_err().to_string().contains("line 2"));
+    assert!(with("\"kernel\"", "\"bios\"").unwrap_err().to_string().contains("a confidential image needs"));
     fs::remove_file(dir.join(ROOT)).unwrap();
-    assert_eq!(with("", "").unwrap_err(), "root.img is missing");
+    assert_eq!(with("", "").unwrap_err().to_string(), "root.img is missing");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use std::{
 use serde::Deserialize;
 use sublet_base::text_file;
 
-use super::{Boot, DESCRIPTION, Format, INITRD, Image, KERNEL};
+use super::{Boot, DESCRIPTION, Format, INITRD, Image, KERNEL, ReadError};
 use crate::image_digest::{digest, sha256};
 
 /// Maximum number of cached checksums: three files for each image, with room for replaced ones.
@@ -59,10 +59,10 @@ impl Description {
     }
 
     /// The same image in the current format. The error names the file that cannot be read.
-    pub(super) fn into_image(self, dir: &Path) -> Result<Image, String> {
+    pub(super) fn into_image(self, dir: &Path) -> Result<Image, ReadError> {
         let mut sums = BTreeMap::new();
         for (name, path) in self.files() {
-            let sum = cached_sum(&dir.join(path)).map_err(|error| format!("{}: {error}", path.display()))?;
+            let sum = cached_sum(&dir.join(path)).map_err(|error| ReadError::File(path.into(), error))?;
             sums.insert(name.to_owned(), sum);
         }
         let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -132,7 +132,7 @@ mod tests {
             assert_eq!((image.digest.as_str(), image.boot, image.cloud_init), (DIGEST, Boot::Kernel, false));
             image::place(&dir, machine.path()).unwrap();
             fs::remove_dir_all(&dir).unwrap();
-            assert_eq!(Image::read(machine.path()), Ok(image));
+            assert_eq!(Image::read(machine.path()).unwrap(), image);
             assert_eq!(fs::read_to_string(machine.path().join(KERNEL)).unwrap(), "kernel");
         }
     }
@@ -145,6 +145,6 @@ mod tests {
         fs::write(dir.join("vmlinuz"), "another kernel").unwrap();
         assert_ne!(Image::read(&dir).unwrap().digest, DIGEST);
         fs::remove_file(dir.join("vmlinuz")).unwrap();
-        assert!(Image::read(&dir).unwrap_err().starts_with("vmlinuz: "));
+        assert!(Image::read(&dir).unwrap_err().to_string().starts_with("vmlinuz: "));
     }
 }

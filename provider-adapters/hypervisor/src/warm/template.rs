@@ -15,11 +15,12 @@ use crate::{
     egress::Network,
     folder::{CONSOLE, DISK},
     greeting::prints,
-    keeper, limits, live,
+    limits, live,
     process::Process,
     qmp::QmpError,
     shared::Shared,
     state::{Record, StateDir},
+    watchdog,
 };
 
 /// What the agent prints when the snapshot can be taken.
@@ -110,7 +111,7 @@ impl Shared {
             return Err("the image has changed".into());
         }
         let dir = host.state.lease_dir(key);
-        keeper::stop_after(&dir, MADE_WITHIN)?;
+        watchdog::stop_after(&dir, MADE_WITHIN)?;
         let machine = Booting(host.launch(&mut record).await?.ok_or("QEMU has ended at once")?);
         host.link_out(&record, &machine.0).await?;
         limits::lower_priority(machine.0.pid());

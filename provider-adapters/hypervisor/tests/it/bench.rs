@@ -29,7 +29,7 @@ impl HypervisorBench {
         let dir = tempfile::tempdir().unwrap();
         let mut config = HypervisorConfig::new(dir.path().join("state"), images_dir(), capacity());
         config.accel = AccelChoice::Tcg;
-        config.keeper_binary = env!("CARGO_BIN_EXE_machine-keeper").into();
+        config.keeper_binary = env!("CARGO_BIN_EXE_machine-watchdog").into();
         // Other tests may use every core at the same time.
         config.boot_timeout = std::time::Duration::from_secs(120);
         Self { dir, config, warm_starts: 0 }
@@ -110,7 +110,7 @@ impl HypervisorBench {
     }
 
     /// The numbers of all other processes there: what looks after the machine.
-    pub(crate) fn keepers(&self, lease: B256) -> Vec<i32> {
+    pub(crate) fn watchdogs(&self, lease: B256) -> Vec<i32> {
         self.sorted(lease).1
     }
 

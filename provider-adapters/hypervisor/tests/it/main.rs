@@ -9,11 +9,11 @@ mod full_disk;
 mod grub;
 mod host;
 mod images;
-mod keeper;
 mod live;
 mod machine;
 mod power;
 mod uefi;
+mod watchdog;
 
 mod debian_suite {
     mod debian;

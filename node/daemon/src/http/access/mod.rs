@@ -10,19 +10,19 @@ mod tokens;
 
 use std::{net::SocketAddr, sync::Arc};
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::{B256, hex, keccak256};
 use axum::{
     Router,
     extract::{MatchedPath, Request, State},
     http::{HeaderMap, Method, StatusCode, header},
     middleware::{self, Next},
-    response::{IntoResponse as _, Response},
+    response::Response,
 };
 use sublet_api::{
     endpoints::{Description, Needs},
     types::Scope,
 };
-use sublet_base::home::{Home, HomeError};
+use sublet_base::home::{self, Home, HomeError};
 use sublet_engine::ledger::Allowance;
 
 use self::{sessions::Sessions, tokens::Tokens};
@@ -56,7 +56,7 @@ impl Access {
         Ok(Arc::new(Self {
             owner: digest(home.token()?.as_str()),
             sessions: Sessions::new(address, url),
-            tokens: Tokens::read(home.path().join("api.tokens"))?,
+            tokens: Tokens::read(home.path().join("api.tokens")),
         }))
     }
 
@@ -82,6 +82,10 @@ impl Access {
 /// Secrets are compared by digest, so that the time taken says nothing about how much of one was right.
 fn digest(secret: &str) -> B256 {
     keccak256(secret.as_bytes())
+}
+
+fn secret() -> Result<String, ApiError> {
+    Ok(hex::encode(home::random().map_err(ApiError::internal)?.as_slice()))
 }
 
 /// The bearer token of a request.
@@ -117,16 +121,16 @@ async fn authorize(
     State((access, served)): State<(Arc<Access>, Arc<[Description]>)>,
     mut request: Request,
     next: Next,
-) -> Response {
+) -> Result<Response, ApiError> {
     let Some((caller, allowance)) = access.caller(request.headers()) else {
         let text = "the bearer token is missing, wrong or expired: use the one in the file api.token of the node's home; \
                     in a browser, run `sublet console` and open its link";
-        return ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", text).into_response();
+        return Err(ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", text));
     };
     if let Some(allowance) = allowance {
         if matched(&*ALLOWED, &request).is_none() {
             let text = "a token with a budget may only rent and use machines of its own: see docs/workloads/agents.md";
-            return ApiError::new(StatusCode::FORBIDDEN, "forbidden", text).into_response();
+            return Err(ApiError::forbidden(text));
         }
         request.extensions_mut().insert(allowance);
     }
@@ -137,15 +141,15 @@ async fn authorize(
             caller.scope.as_str(),
             needed.as_str()
         );
-        return ApiError::new(StatusCode::FORBIDDEN, "forbidden", &text).into_response();
+        return Err(ApiError::forbidden(text));
     }
     if caller.id != access.owner && needs == Needs::HomeToken {
         let text = "only the home's own token makes tokens and links of the console: run `sublet token create` or `sublet console` \
                     on the node's host";
-        return ApiError::new(StatusCode::FORBIDDEN, "forbidden", text).into_response();
+        return Err(ApiError::forbidden(text));
     }
     request.extensions_mut().insert(caller);
-    next.run(request).await
+    Ok(next.run(request).await)
 }
 
 #[cfg(test)]

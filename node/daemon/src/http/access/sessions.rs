@@ -5,22 +5,26 @@ use std::{
     sync::Arc,
 };
 
-use alloy_primitives::{B256, hex};
+use alloy_primitives::B256;
 use axum::{
     Extension, Json,
     extract::{DefaultBodyLimit, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse as _, Response},
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_api::{
     endpoints as api,
     types::{ConsoleLink, LogIn, Session},
 };
-use sublet_base::{home, wall};
+use sublet_base::wall;
 
-use super::{Access, PAGE_HEADER, PAGE_PROTOCOL, digest};
-use crate::http::{doors::OverTls, error::ApiError, routes::Routes};
+use super::{Access, PAGE_HEADER, PAGE_PROTOCOL, digest, secret};
+use crate::http::{
+    api_listeners::OverTls,
+    error::{ApiError, Reply},
+    routes::Routes,
+};
 
 /// A link is opened as soon as it is printed, or copied by hand.
 const LINK_SECONDS: u64 = 300;
@@ -65,14 +69,10 @@ impl Sessions {
         Self { address, url, cookie: format!("sublet-{}", address.port()), known: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock()
-    }
-
     /// The session that a request belongs to: it shows both halves.
     pub(super) fn id(&self, headers: &HeaderMap) -> Option<B256> {
         let (cookie, page) = (digest(self.cookie_of(headers)?), digest(page_key(headers)?));
-        let known = self.known();
+        let known = self.known.lock();
         let belongs = |(half, key): &&(Half, B256)| half.digest == cookie && *key == page && half.lives();
         known.sessions.iter().find(belongs).map(|(half, _)| half.digest)
     }
@@ -86,7 +86,7 @@ impl Sessions {
 
     fn link(&self) -> Result<ConsoleLink, ApiError> {
         let (key, expires_at) = (secret()?, wall::unix_seconds().saturating_add(LINK_SECONDS));
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.links.retain(Half::lives);
         let spare = known.links.len().saturating_sub(MOST - 1);
         known.links.drain(..spare);
@@ -100,7 +100,7 @@ impl Sessions {
     fn open(&self, key: &str) -> Result<(String, Session), ApiError> {
         let (cookie, page_key) = (secret()?, secret()?);
         let expires_at = wall::unix_seconds().saturating_add(SESSION_SECONDS);
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let link = known.links.iter().position(|link| link.digest == digest(key) && link.lives());
         let link = link.ok_or_else(|| {
             let text = "this link was used already, or is too old: run `sublet console` for a new one";
@@ -119,12 +119,8 @@ impl Sessions {
         let secure = if is_secure { "; Secure" } else { "" };
         let text =
             format!("{}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}", self.cookie);
-        HeaderValue::try_from(text).map_err(|error| ApiError::internal(&error))
+        HeaderValue::try_from(text).map_err(ApiError::internal)
     }
-}
-
-fn secret() -> Result<String, ApiError> {
-    Ok(hex::encode(home::random().map_err(|error| ApiError::internal(&error))?.as_slice()))
 }
 
 /// Where a browser of this host finds a node that listens on all addresses.
@@ -161,7 +157,7 @@ pub(super) fn open(access: &Arc<Access>) -> Routes {
         .with_state(Arc::clone(access))
 }
 
-async fn make_link(State(access): State<Arc<Access>>) -> Result<Json<ConsoleLink>, ApiError> {
+async fn make_link(State(access): State<Arc<Access>>) -> Reply<ConsoleLink> {
     access.sessions.link().map(Json)
 }
 
@@ -181,7 +177,7 @@ async fn log_out(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     if let Some(id) = access.sessions.id(&headers) {
-        access.sessions.known().sessions.retain(|(half, _)| half.digest != id);
+        access.sessions.known.lock().sessions.retain(|(half, _)| half.digest != id);
     }
     let cookie = access.sessions.set_cookie("", 0, tls.is_some())?;
     Ok(([(header::SET_COOKIE, cookie)], Json(serde_json::json!({ "ended": true }))).into_response())

@@ -1,4 +1,4 @@
-use axum::{Json, body::Body, http::request::Builder};
+use axum::{Json, body::Body, http::request::Builder, response::IntoResponse as _};
 use sublet_api::{
     endpoints as api,
     types::{ConsoleLink, Session, TokenMade},

@@ -6,9 +6,8 @@ use alloy_primitives::{B256, hex, keccak256};
 use axum::{
     Json,
     extract::{Path, State},
-    http::StatusCode,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_api::{
     endpoints as api,
@@ -16,14 +15,14 @@ use sublet_api::{
     programs::TokenRequest,
     types::{Amount, Scope, TokenInfo, TokenMade},
 };
-use sublet_base::{
-    home::{self, HomeError, write_atomic},
-    wall,
-};
+use sublet_base::{home::write_atomic, wall};
 use sublet_engine::ledger::Allowance;
 
-use super::{Access, digest};
-use crate::http::{error::ApiError, routes::Routes};
+use super::{Access, digest, secret};
+use crate::http::{
+    error::{ApiError, Reply},
+    routes::Routes,
+};
 
 /// Tokens at a time: one for each program, with room.
 const MOST: usize = 100;
@@ -52,7 +51,7 @@ pub(super) struct Tokens {
 
 impl Tokens {
     /// Those of a file, which need not be there.
-    pub(super) fn read(file: PathBuf) -> Result<Self, HomeError> {
+    pub(super) fn read(file: PathBuf) -> Self {
         let all = match std::fs::read_to_string(&file) {
             Ok(text) => serde_json::from_str(&text).unwrap_or_else(|error| {
                 tracing::warn!(file = %file.display(), %error, "cannot read the API's tokens: none of them counts");
@@ -60,17 +59,13 @@ impl Tokens {
             }),
             Err(_) => Vec::new(),
         };
-        Ok(Self { file, all: Mutex::new(all) })
-    }
-
-    fn all(&self) -> MutexGuard<'_, Vec<Token>> {
-        self.all.lock()
+        Self { file, all: Mutex::new(all) }
     }
 
     /// What the token with this digest allows now.
     pub(super) fn rights(&self, digest: B256) -> Option<(Scope, Option<Allowance>)> {
         let now = wall::unix_seconds();
-        let all = self.all();
+        let all = self.all.lock();
         let token = all
             .iter()
             .find(|token| token.digest == stored(digest, token.budget) && now < token.info.expires_at);
@@ -85,15 +80,15 @@ impl Tokens {
 
     /// On disk first.
     fn keep(&self, all: &mut Vec<Token>, changed: Vec<Token>) -> Result<(), ApiError> {
-        let text = serde_json::to_string_pretty(&changed).map_err(|error| ApiError::internal(&error))?;
-        write_atomic(&self.file, &text, 0o600).map_err(|error| ApiError::internal(&error))?;
+        let text = serde_json::to_string_pretty(&changed).map_err(ApiError::internal)?;
+        write_atomic(&self.file, &text, 0o600).map_err(ApiError::internal)?;
         *all = changed;
         Ok(())
     }
 
     fn make(&self, new: &TokenRequest) -> Result<TokenMade, ApiError> {
         check(new)?;
-        let token = hex::encode(home::random().map_err(|error| ApiError::internal(&error))?.as_slice());
+        let token = secret()?;
         let created_at = wall::unix_seconds();
         let info = TokenInfo {
             name: new.name.clone(),
@@ -101,7 +96,7 @@ impl Tokens {
             created_at,
             expires_at: created_at.saturating_add(new.expires_in),
         };
-        let mut all = self.all();
+        let mut all = self.all.lock();
         let live = all.iter().filter(|token| created_at < token.info.expires_at).cloned();
         let mut changed: Vec<Token> = live.collect();
         if changed.iter().any(|token| token.info.name == new.name) {
@@ -109,7 +104,7 @@ impl Tokens {
                 "there is a token {0} already: choose another name, or run `sublet token revoke {0}`",
                 new.name
             );
-            return Err(ApiError::invalid(&text));
+            return Err(ApiError::invalid(text));
         }
         if changed.len() >= MOST {
             return Err(ApiError::invalid(
@@ -126,15 +121,11 @@ impl Tokens {
     }
 
     fn revoke(&self, name: &str) -> Result<TokenInfo, ApiError> {
-        let mut all = self.all();
+        let mut all = self.all.lock();
         let (revoked, kept): (Vec<Token>, Vec<Token>) =
             all.iter().cloned().partition(|token| token.info.name == name);
         let gone = revoked.into_iter().next().ok_or_else(|| {
-            ApiError::new(
-                StatusCode::NOT_FOUND,
-                "not_found",
-                &format!("no token is called {name}: see `sublet token list`"),
-            )
+            ApiError::not_found(format!("no token is called {name}: see `sublet token list`"))
         })?;
         self.keep(&mut all, kept)?;
         Ok(gone.info)
@@ -154,7 +145,7 @@ fn check(new: &TokenRequest) -> Result<(), ApiError> {
             "a token cannot live {} s: give it a minute to 366 days, for example 30d",
             new.expires_in
         );
-        return Err(ApiError::invalid(&text));
+        return Err(ApiError::invalid(text));
     }
     Ok(())
 }
@@ -168,26 +159,14 @@ pub(super) fn routes(access: &Arc<Access>) -> Routes {
 }
 
 async fn list(State(access): State<Arc<Access>>) -> Json<Vec<FullToken>> {
-    Json(
-        access
-            .tokens
-            .all()
-            .iter()
-            .map(|token| FullToken::new(token.info.clone(), |extras| extras.budget = token.budget))
-            .collect(),
-    )
+    let full = |token: &Token| FullToken::new(token.info.clone(), |extras| extras.budget = token.budget);
+    Json(access.tokens.all.lock().iter().map(full).collect())
 }
 
-async fn create(
-    State(access): State<Arc<Access>>,
-    Json(body): Json<TokenRequest>,
-) -> Result<Json<TokenMade>, ApiError> {
+async fn create(State(access): State<Arc<Access>>, Json(body): Json<TokenRequest>) -> Reply<TokenMade> {
     access.tokens.make(&body).map(Json)
 }
 
-async fn revoke(
-    State(access): State<Arc<Access>>,
-    Path(name): Path<String>,
-) -> Result<Json<TokenInfo>, ApiError> {
+async fn revoke(State(access): State<Arc<Access>>, Path(name): Path<String>) -> Reply<TokenInfo> {
     access.tokens.revoke(&name).map(Json)
 }

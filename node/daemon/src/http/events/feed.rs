@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use alloy_primitives::hex;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_api::types::{Event, News};
 use sublet_base::home::{self, HomeError};
 use tokio::sync::watch;
@@ -35,10 +35,6 @@ impl Feed {
         Ok(Arc::new(Self { run, last: Mutex::default(), newest: watch::Sender::new(0) }))
     }
 
-    fn last(&self) -> MutexGuard<'_, VecDeque<Told>> {
-        self.last.lock()
-    }
-
     fn told(&self, number: u64, at: u64, news: News) -> Option<Told> {
         let (id, kind) = (format!("{}-{number}", self.run), news.kind());
         let json = serde_json::to_string(&Event { id: id.clone(), at, news }).ok()?;
@@ -50,7 +46,7 @@ impl Feed {
         let replaces = !matches!(news, News::Bid(_) | News::Lease(_));
         let number = *self.newest.borrow() + 1;
         let Some(told) = self.told(number, at, news) else { return };
-        let mut last = self.last();
+        let mut last = self.last.lock();
         if replaces {
             last.retain(|old| old.kind != told.kind);
         }
@@ -64,7 +60,7 @@ impl Feed {
 
     /// All that is kept, as a JSON list.
     pub(super) fn all(&self) -> String {
-        let events: Vec<_> = self.last().iter().map(|told| Arc::clone(&told.json)).collect();
+        let events: Vec<_> = self.last.lock().iter().map(|told| Arc::clone(&told.json)).collect();
         format!("[{}]", events.join(","))
     }
 
@@ -103,7 +99,7 @@ impl Reader {
 
     fn read(&mut self) -> Option<Told> {
         let newest = *self.news.borrow_and_update();
-        let last = self.feed.last();
+        let last = self.feed.last.lock();
         // Numbers are missing where a newer event took an older one's place. Only those before the first can be lost.
         let oldest = last.front().map_or(newest, |told| told.number);
         let is_lost = |seen: u64| last.len() >= MOST && seen + 1 < oldest;

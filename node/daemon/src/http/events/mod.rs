@@ -1,10 +1,10 @@
 //! `/v1/events`: what happens on the node, as server-sent events.
 //!
-//! Nobody reports events. The node's records are looked at twice a second, as the engines do, and what has changed since
-//! the last look is told: so nothing that is done, by whatever part, can be forgotten here.
+//! Nobody reports events. The node's records are polled twice a second, and each difference from the last poll becomes an
+//! event. So no part of the node can forget to report one.
 
 mod feed;
-mod sight;
+mod observed;
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,34 +18,46 @@ use axum::{
 };
 use serde::Deserialize;
 use sublet_api::endpoints as api;
-use sublet_runtime::Runner;
+use sublet_engine::EngineError;
+use sublet_runtime::{Reconciler, Runner};
 use tokio_util::sync::CancellationToken;
 
-use self::{feed::Told, sight::Sight};
+use self::{feed::Told, observed::Observed};
 use super::routes::Routes;
 use crate::state::ApiState;
 
 pub(super) use self::feed::Feed;
 
-/// How often the records are looked at.
+/// How often the records are polled.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A reader hears from the node at least this often.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// Tells `feed` what changes, until `stop`.
-pub(super) async fn watch(state: ApiState, feed: Arc<Feed>, stop: CancellationToken) {
-    let mut before: Option<Sight> = None;
-    let mut runner = Runner::every(INTERVAL, &stop).delayed();
-    while runner.next().await {
-        match Sight::take(&state).await {
-            Ok(now) => {
-                let at = state.core.now();
-                let news = before.as_ref().map(|before| now.news_since(before, &state)).unwrap_or_default();
-                news.into_iter().for_each(|news| feed.tell(at, news));
-                before = Some(now);
-            }
-            Err(error) => tracing::debug!(%error, "cannot look for events; looking again"),
+/// Adds each change to `feed`, until `stop`.
+pub(super) async fn poll(state: ApiState, feed: Arc<Feed>, stop: CancellationToken) {
+    Runner::every(INTERVAL, &stop)
+        .delayed()
+        .run("the API's events", Poller { state, feed, last: None })
+        .await;
+}
+
+struct Poller {
+    state: ApiState,
+    feed: Arc<Feed>,
+    last: Option<Observed>,
+}
+
+impl Reconciler for Poller {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        let now = Observed::read(&self.state).await?;
+        let at = self.state.core.now();
+        for news in self.last.iter().flat_map(|last| now.news_since(last, &self.state)) {
+            self.feed.tell(at, news);
         }
+        self.last = Some(now);
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use axum::{
     Json,
     body::{Body, HttpBody as _},
     extract::{Path, Query, State},
-    http::{StatusCode, header},
+    http::header,
     response::Response,
 };
 use futures::{StreamExt as _, stream};
@@ -19,7 +19,10 @@ use tokio_util::io::ReaderStream;
 
 use super::login::Login;
 use crate::{
-    http::{error::ApiError, listener::streaming},
+    http::{
+        error::{ApiError, Reply},
+        listener::streaming,
+    },
     state::ApiState,
 };
 
@@ -47,11 +50,7 @@ fn check(FileWanted { path, mode, .. }: &FileWanted) -> Result<(), ApiError> {
 }
 
 fn unavailable(why: &str) -> ApiError {
-    ApiError::new(
-        StatusCode::BAD_GATEWAY,
-        "unavailable",
-        &format!("the transfer has failed: {why}; try again"),
-    )
+    ApiError::bad_gateway(format!("the transfer has failed: {why}; try again"))
 }
 
 async fn in_time<T>(work: impl Future<Output = T>) -> Result<T, ApiError> {
@@ -65,9 +64,9 @@ async fn outcome(login: Login, errors: DuplexStream, path: &str) -> Result<(), A
     let said = clean(String::from_utf8_lossy(&said).trim());
     match in_time(login.exit_code()).await? {
         0 => Ok(()),
-        NO_FILE => Err(ApiError::not_found(&format!("the machine has no regular file {path:?}"))),
+        NO_FILE => Err(ApiError::not_found(format!("the machine has no regular file {path:?}"))),
         SSH_FAILED => Err(unavailable(&said)),
-        _ => Err(ApiError::invalid(&format!("the machine cannot use {path:?}: {said}"))),
+        _ => Err(ApiError::invalid(format!("the machine cannot use {path:?}: {said}"))),
     }
 }
 
@@ -100,7 +99,7 @@ pub(crate) async fn write(
     Path(id): Path<B256>,
     Query(file): Query<FileWanted>,
     body: Body,
-) -> Result<Json<FileWritten>, ApiError> {
+) -> Reply<FileWritten> {
     check(&file)?;
     let mut written = FileWritten::default();
     written.bytes = body

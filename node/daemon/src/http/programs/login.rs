@@ -39,11 +39,11 @@ impl Login {
             return Err(ApiError::invalid("an argument or path has a null character: remove it"));
         }
         if state.core.store.get::<Purchase>(lease.as_slice())?.is_some_and(|purchase| purchase.stopped) {
-            return Err(ApiError::invalid(&format!("the machine is stopped: run `sublet start {lease}`")));
+            return Err(ApiError::invalid(format!("the machine is stopped: run `sublet start {lease}`")));
         }
         let permit = LOGINS.try_acquire().map_err(|_| {
             let text = format!("{MAX_LOGINS} commands and transfers are running: wait for one to end");
-            ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &text)
+            ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", text)
         })?;
         let line = format!("sh -c {} sublet {}", ssh::quoted(script), ssh::shell_words(arguments));
         let Process { input, output, errors, exit_code, .. } = state.buyer.guest(lease)?.spawn(&line).await?;

@@ -1,4 +1,4 @@
-//! One look at what events are about.
+//! The observed state from which events are derived.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,47 +11,46 @@ use sublet_engine::EngineError;
 use sublet_store::{ChainLease, Purchase};
 
 use super::ApiState;
-use crate::http::{bids, leases};
+use crate::http::{bids, book::digest_of, leases};
 
-/// What is open now, each thing by a digest of what a reader would see of it.
-pub(super) struct Sight {
+/// The open bids and leases, each with a digest of what a client sees of it, and the node's figures.
+pub(super) struct Observed {
     bids: HashMap<B256, (B256, BidInfo)>,
     leases: HashMap<B256, (B256, LeaseInfo)>,
     book: BookDigest,
     money: (u128, u128),
     asks: BTreeMap<String, u64>,
     peers: usize,
-    trouble: Option<String>,
+    stall: Option<String>,
 }
 
-impl Sight {
-    pub(super) async fn take(state: &ApiState) -> Result<Self, EngineError> {
+impl Observed {
+    pub(super) async fn read(state: &ApiState) -> Result<Self, EngineError> {
         let core = &state.core;
         let purchases = core.store.all::<Purchase>()?.into_iter();
-        let bids = purchases.map(|purchase| (purchase.id, seen_bid(bids::info(purchase, None)))).collect();
+        let bids =
+            purchases.map(|purchase| (purchase.id, digested_bid(bids::info(purchase, None)))).collect();
         let records = state.records();
         let mut leases = HashMap::new();
         for lease in core.store.all::<ChainLease>()? {
-            leases.insert(lease.id, seen_lease(leases::info(&records, lease)?));
+            leases.insert(lease.id, digested_lease(leases::info(&records, lease)?));
         }
         let maker = core.account.maker();
         let (book, free) = {
             let book = core.market.book();
-            let digest =
-                BookDigest { digest: book.digest(), offers: book.offer_count(), bids: book.bid_count() };
-            (digest, book.maker(&maker).map_or(0, |maker| maker.free))
+            (digest_of(&book), book.maker(&maker).map_or(0, |maker| maker.free))
         };
         let peers = core.p2p.status().await.map_or(0, |status| status.peers.len());
-        let (money, asks, trouble) = ((free, core.reserved()?), core.counters.asks(), core.stall());
-        Ok(Self { bids, leases, book, money, asks, peers, trouble })
+        let money = (free, core.reserved()?);
+        Ok(Self { bids, leases, book, money, asks: core.counters.asks(), peers, stall: core.stall() })
     }
 
-    /// What a reader who knows `before` does not know.
+    /// The changes since `before`.
     pub(super) fn news_since(&self, before: &Self, state: &ApiState) -> Vec<News> {
         let bids = changed(&self.bids, &before.bids).map(|bid| News::Bid(Box::new(bid.clone())));
         let leases = changed(&self.leases, &before.leases).map(|lease| News::Lease(Box::new(lease.clone())));
         let mut news: Vec<News> = bids.chain(leases).collect();
-        news.extend(self.over(before, state));
+        news.extend(self.archived(before, state));
         if self.book.digest != before.book.digest {
             news.push(News::Book(self.book.clone()));
         }
@@ -65,14 +64,14 @@ impl Sight {
         if self.peers != before.peers {
             news.push(News::Peers(PeerCount { connected: self.peers }));
         }
-        if self.trouble != before.trouble {
-            news.push(News::Chain(ChainState { trouble: self.trouble.clone() }));
+        if self.stall != before.stall {
+            news.push(News::Chain(ChainState { trouble: self.stall.clone() }));
         }
         news
     }
 
-    /// Records that were put away since: their last state.
-    fn over(&self, before: &Self, state: &ApiState) -> Vec<News> {
+    /// The final state of the records that were archived since `before`.
+    fn archived(&self, before: &Self, state: &ApiState) -> Vec<News> {
         let store = &state.core.store;
         let bids = before.bids.keys().filter(|id| !self.bids.contains_key(*id));
         let bids = bids.filter_map(|id| store.find::<Purchase>(id.as_slice()).ok().flatten());
@@ -94,12 +93,12 @@ fn changed<'a, T>(
     now.iter().filter(is_new).map(|(_, (_, info))| info)
 }
 
-fn seen_bid(bid: BidInfo) -> (B256, BidInfo) {
+fn digested_bid(bid: BidInfo) -> (B256, BidInfo) {
     (digest(&bid), bid)
 }
 
-/// What runs on by itself is no news: the meter, and the seconds that a warning counts.
-fn seen_lease(lease: LeaseInfo) -> (B256, LeaseInfo) {
+/// The digest leaves out what changes by itself: the meter, and the seconds that a warning counts.
+fn digested_lease(lease: LeaseInfo) -> (B256, LeaseInfo) {
     let warning = lease.warning.as_ref().map(|text| text.replace(|c: char| c.is_ascii_digit(), ""));
     let still = LeaseInfo { metered_seconds: 0, metered: Amount(0), warning, ..lease.clone() };
     (digest(&still), lease)

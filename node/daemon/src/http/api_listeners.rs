@@ -1,4 +1,4 @@
-//! Where the local API is reached: on loopback, and over TLS from elsewhere if the configuration says so.
+//! The local API's listeners: one on loopback, and one with TLS for remote clients if that is configured.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -6,15 +6,15 @@ use axum::Router;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::{ServeError, bind, listener, visitors::Visitors};
+use super::{ServeError, listener, visitors::Visitors};
 use crate::{
     config::{ApiConfig, ApiTlsConfig},
     tls::Tls,
 };
 
-/// The API's ports. They stay taken from the start of the node to its end, whoever answers.
+/// The API's listeners. They stay bound for the node's whole life, also while it waits for the chain.
 #[derive(Clone)]
-pub struct Doors {
+pub(crate) struct ApiListeners {
     local: Arc<TcpListener>,
     remote: Option<Remote>,
 }
@@ -31,32 +31,31 @@ struct Remote {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OverTls;
 
-impl Doors {
-    /// Takes the ports, and reads the certificate.
-    ///
-    /// # Errors
-    /// A port is taken, or the certificate or its key is none.
-    pub async fn open(config: &ApiConfig) -> Result<Self, ServeError> {
-        let local = Arc::new(bind(config.listen).await?);
+impl ApiListeners {
+    /// Binds the ports, and reads the certificate.
+    pub(crate) async fn open(config: &ApiConfig) -> Result<Self, ServeError> {
+        let address = config.listen;
+        let local =
+            TcpListener::bind(address).await.map_err(|source| ServeError::Bind { address, source })?;
         let remote = match &config.tls {
             Some(tls) => Some(Remote::open(tls).await?),
             None => None,
         };
-        Ok(Self { local, remote })
+        Ok(Self { local: Arc::new(local), remote })
     }
 
-    /// Where it is on loopback.
+    /// The address on loopback.
     pub(super) fn address(&self) -> Result<SocketAddr, ServeError> {
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
         self.local.local_addr().map_err(|source| ServeError::Bind { address: nowhere, source })
     }
 
-    /// Where it is from elsewhere: `https://node.example.org:8443`.
+    /// The URL for remote clients, such as `https://node.example.org:8443`.
     pub(super) fn url(&self) -> Option<String> {
         self.remote.as_ref().map(|remote| remote.url.clone())
     }
 
-    /// Answers by `local` here and by `remote` elsewhere, until `stop`.
+    /// Serves `local` on loopback and `remote` over TLS, until `stop`.
     pub(super) async fn serve(
         self,
         local: Router,
@@ -64,13 +63,13 @@ impl Doors {
         visitors: Visitors,
         stop: CancellationToken,
     ) {
-        let elsewhere = async {
-            if let Some(door) = self.remote {
-                let visitors = visitors.known_as(&door.name);
-                listener::serve_tls(door.listener, door.tls, remote, visitors, stop.clone()).await;
+        let over_tls = async {
+            if let Some(Remote { listener, tls, name, .. }) = self.remote {
+                let visitors = visitors.known_as(&name);
+                listener::serve_over(listener, Some(tls), remote, visitors, stop.clone()).await;
             }
         };
-        tokio::join!(listener::serve(self.local, local, visitors.clone(), stop.clone()), elsewhere);
+        tokio::join!(listener::serve(self.local, local, visitors.clone(), stop.clone()), over_tls);
     }
 }
 
@@ -112,7 +111,7 @@ mod tests {
     const CERTIFICATE: &str = include_str!("testdata/certificate.pem");
     const KEY: &str = include_str!("testdata/key.pem");
 
-    async fn ask(doors: &Doors, host: &str) -> String {
+    async fn ask(listeners: &ApiListeners, host: &str) -> String {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(CERTIFICATE.as_bytes()).unwrap()).unwrap();
         let config = ClientConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))
@@ -120,7 +119,7 @@ mod tests {
             .unwrap()
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let address = doors.remote.as_ref().unwrap().listener.local_addr().unwrap();
+        let address = listeners.remote.as_ref().unwrap().listener.local_addr().unwrap();
         let stream = TcpStream::connect(address).await.unwrap();
         let name = "node.example.org".try_into().unwrap();
         let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
@@ -147,26 +146,31 @@ mod tests {
             certificate: file("certificate.pem", CERTIFICATE),
             key: file("key.pem", KEY),
         };
-        let doors = Doors::open(&ApiConfig { listen: here, tls: Some(tls.clone()) }).await.unwrap();
-        assert!(doors.url().unwrap().starts_with("https://node.example.org:"), "{:?}", doors.url());
+        let listeners =
+            ApiListeners::open(&ApiConfig { listen: here, tls: Some(tls.clone()) }).await.unwrap();
+        assert!(listeners.url().unwrap().starts_with("https://node.example.org:"), "{:?}", listeners.url());
         let stop = CancellationToken::new();
         let remote = Router::new().route("/", get(|Extension(OverTls)| async { "from elsewhere" }));
         let remote = remote.layer(Extension(OverTls));
         let visitors = Visitors::new(&[], RequestCounters::unregistered());
-        tokio::spawn(doors.clone().serve(Router::new(), remote, visitors, stop.clone()));
-        let answer = ask(&doors, "node.example.org").await;
+        tokio::spawn(listeners.clone().serve(Router::new(), remote, visitors, stop.clone()));
+        let answer = ask(&listeners, "node.example.org").await;
         assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("from elsewhere"), "{answer}");
-        assert!(ask(&doors, "evil.example").await.starts_with("HTTP/1.1 421"), "DNS rebinding");
-        let mut plain =
-            TcpStream::connect(doors.remote.as_ref().unwrap().listener.local_addr().unwrap()).await.unwrap();
+        assert!(ask(&listeners, "evil.example").await.starts_with("HTTP/1.1 421"), "DNS rebinding");
+        let mut plain = TcpStream::connect(listeners.remote.as_ref().unwrap().listener.local_addr().unwrap())
+            .await
+            .unwrap();
         plain.write_all(b"GET / HTTP/1.1\r\nhost: node.example.org\r\n\r\n").await.unwrap();
         let mut answer = Vec::new();
         let _ = plain.read_to_end(&mut answer).await;
         assert!(!answer.starts_with(b"HTTP"), "nothing is said without TLS");
         stop.cancel();
         let wrong = ApiTlsConfig { key: tls.certificate.clone(), ..tls };
-        let error =
-            Doors::open(&ApiConfig { listen: here, tls: Some(wrong) }).await.err().unwrap().to_string();
+        let error = ApiListeners::open(&ApiConfig { listen: here, tls: Some(wrong) })
+            .await
+            .err()
+            .unwrap()
+            .to_string();
         assert!(error.contains("certificate.pem") && error.contains("api.tls"), "{error}");
     }
 }

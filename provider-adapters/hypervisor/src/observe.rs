@@ -1,4 +1,4 @@
-//! The state of a lease's machine now: its record, its process, and what QEMU reports.
+//! The observed state of a lease's machine, from its record, its process and what QEMU reports.
 //!
 //! Nothing here waits: the answers come while a machine boots, and while another one hangs.
 
@@ -10,9 +10,10 @@ use sublet_market::{Access, Resources};
 use crate::{
     capacity,
     folder::CONSOLE,
-    keeper, qmp,
+    qmp,
     shared::Shared,
     state::{Record, StateDir, Wanted},
+    watchdog,
 };
 
 impl Shared {
@@ -35,8 +36,7 @@ impl Shared {
     }
 
     async fn describe_and_hangs(&self, lease: B256) -> Result<Option<(Instance, bool)>, AdapterError> {
-        let loaded = self
-            .blocking("read a lease", move |state| Ok(state.load(lease).map_err(|error| error.to_string())));
+        let loaded = self.blocking("read a lease", move |state| Ok(state.load(lease)));
         let record = match loaded.await? {
             Ok(None) => return Ok(None),
             Ok(Some(record)) => record,
@@ -74,7 +74,7 @@ impl Shared {
         let process = self.process(record.lease).await?;
         let runs = process.is_some();
         if let Some(process) = process {
-            self.ensure_keeper(record.lease);
+            self.ensure_watchdog(record.lease);
             if let Some(bridge) = self.bridge_of(record) {
                 bridge.rejoin(&process);
             }
@@ -108,7 +108,7 @@ impl Shared {
     }
 
     fn state_without_process(&self, record: &Record) -> InstanceState {
-        if record.wanted == Wanted::Stop || keeper::time_is_over(&self.state.lease_dir(record.lease)) {
+        if record.wanted == Wanted::Stop || watchdog::time_is_over(&self.state.lease_dir(record.lease)) {
             return InstanceState::Stopped;
         }
         // Between the record and the process lies a moment in which the one who provisions holds the lock.
@@ -128,7 +128,7 @@ impl Shared {
     async fn after_a_full_disk(&self, lease: B256) -> Result<InstanceState, AdapterError> {
         let free = self.blocking("look for free space", StateDir::free_bytes).await?;
         let Err(full) = capacity::check_disk(free) else {
-            // If that fails, the next look finds it halted still.
+            // If that fails, the next poll finds it halted still.
             let went_on = qmp::go_on(&self.state.lease_dir(lease)).await;
             tracing::info!(%lease, ?went_on, "the host's disk has space again: the machine goes on");
             return Ok(InstanceState::Running);

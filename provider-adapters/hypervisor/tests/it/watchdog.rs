@@ -1,4 +1,4 @@
-//! The process beside each machine: what it does while no node is there.
+//! What a machine's watchdog does while no node runs.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -27,7 +27,8 @@ async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 #[tokio::test]
 async fn a_machine_stops_when_its_time_is_over_though_no_node_is_there() {
     let bench = HypervisorBench::new();
-    let (paid, unpaid) = (bench.order("paid").await, bench.order("unpaid").await);
+    let paid = bench.order("paid").await;
+    let unpaid = bench.order("unpaid").await;
     {
         let node = bench.open();
         let (a, b) = tokio::join!(node.provision(&paid), node.provision(&unpaid));
@@ -38,7 +39,7 @@ async fn a_machine_stops_when_its_time_is_over_though_no_node_is_there() {
     }
     until("the unpaid machine has ended", || bench.processes(unpaid.lease).is_empty()).await;
     assert_eq!(bench.processes(paid.lease).len(), 1, "what was topped up runs on");
-    until("nothing is left beside it", || bench.keepers(unpaid.lease).is_empty()).await;
+    until("nothing is left beside it", || bench.watchdogs(unpaid.lease).is_empty()).await;
 
     let node = bench.open();
     let seen = node.describe(unpaid.lease).await.unwrap().unwrap();
@@ -56,7 +57,7 @@ mod long_suite {
     use super::*;
 
     #[tokio::test]
-    async fn logs_stay_short_though_no_node_is_there_and_a_lost_keeper_is_replaced() {
+    async fn logs_stay_short_though_no_node_is_there_and_a_lost_watchdog_is_replaced() {
         let mut bench = HypervisorBench::new();
         let qemu = bench.config.state_dir.with_file_name("qemu");
         let script =
@@ -71,10 +72,10 @@ mod long_suite {
         let is_short = |log: &str| fs::metadata(dir.join(log)).unwrap().len() <= 1 << 20;
         until("qemu's log is cut", || is_short("qemu.log")).await;
 
-        let lost = bench.keepers(order.lease);
+        let lost = bench.watchdogs(order.lease);
         assert_eq!(lost.len(), 1);
         kill(lost[0]);
-        until("it is gone", || bench.keepers(order.lease).is_empty()).await;
+        until("it is gone", || bench.watchdogs(order.lease).is_empty()).await;
         let mut console = OpenOptions::new().append(true).open(dir.join("console.log")).unwrap();
         console.write_all(&vec![b'y'; FLOOD]).unwrap();
         node.describe(order.lease).await.unwrap();

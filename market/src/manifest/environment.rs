@@ -1,4 +1,4 @@
-//! What a machine finds at its first start beside user data: variables of its environment, and files.
+//! The environment variables and files that a machine gets at its first boot, in addition to user data.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ const MODES: u16 = 0o7777;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MachineFile {
-    /// What is in it; in JSON hexadecimal, with `0x` before it.
+    /// Its content. JSON has it in hexadecimal, with the prefix `0x`.
     pub content: Bytes,
-    /// Who may read, write and execute it; in JSON octal digits in a string, `"0644"` if it is not given.
+    /// Its permissions. JSON has them as a string of octal digits, `"0644"` by default.
     #[serde(default = "readable", with = "octal")]
     pub mode: u16,
 }
@@ -64,7 +64,7 @@ pub fn check_files(all: &Files) -> Result<(), ManifestError> {
     wrong.map_or(Ok(()), |(_, at)| Err(ManifestError::File(at)))
 }
 
-/// From the root, the shortest way, to something that can be a file.
+/// Whether a path is absolute and normalised, and can name a file.
 fn is_path(path: &str) -> bool {
     let is_part = |part: &str| !["", ".", ".."].contains(&part);
     path.len() <= MAX_FILE_PATH_BYTES
@@ -72,7 +72,7 @@ fn is_path(path: &str) -> bool {
         && path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_part))
 }
 
-/// A mode as people write it.
+/// Serialises a mode as octal digits.
 mod octal {
     use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
 

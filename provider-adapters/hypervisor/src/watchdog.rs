@@ -1,17 +1,15 @@
-//! The process beside each machine, which outlives the node: it stops the machine when its time is over, and keeps its
-//! logs short.
+//! The watchdog of a machine: a process that outlives the node, stops the machine at its deadline, and trims its logs.
 //!
 //! ```text
-//!   node ── stop_after ─▶ stop-at ◀── looks ── keeper ── waits for, or stops ─▶ qemu
+//!   node ── stop_after ─▶ stop-at ◀── polls ── watchdog ── waits for, or stops ─▶ qemu
 //!        └─ starts it with the machine, and whenever it is missing ─▶ ┘
 //! ```
 //!
-//! In a sandbox, the machine has an uplink and rules: the keeper starts a lost uplink anew and tells the rules the host's new
-//! addresses. Every few seconds it notes what the machine has used.
+//! For a machine in a sandbox, the watchdog also restarts a lost uplink, and adds the host's new addresses to the firewall rules.
+//! Every few seconds it records the machine's usage.
 //!
-//! It remembers nothing: all that it goes by is in the machine's folder, so it may be killed and started again at any
-//! time. It ends with its machine. That there is only one is the kernel's word: the node hands it a locked file as its
-//! standard input, and the lock lasts as long as the process.
+//! All its state is in the machine's folder, so it can be killed and restarted at any time. It exits with its machine. A file lock
+//! ensures that there is only one: the node passes the locked file as standard input, so the lock lasts as long as the process.
 
 use std::{
     env,
@@ -43,29 +41,29 @@ use crate::{
     subnet, uplink,
 };
 
-/// What the keeper holds locked.
+/// The file that the watchdog holds locked. Running machines depend on its name.
 const LOCK: &str = "keeper.lock";
 /// When the machine is to stop: the host's boot, and seconds since then.
 const STOP_AT: &str = "stop-at";
 /// How late a machine may be stopped, and for how long its logs may grow.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the guest may take to shut down: its disk matters, and nobody pays for more.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// A keeper ends within milliseconds after its machine.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+/// A watchdog ends within milliseconds after its machine.
 const GONE_WITHIN: Duration = Duration::from_secs(5);
 const GONE_POLL: Duration = Duration::from_millis(5);
 
-/// What is noted and compared less often: each time costs a question to QEMU, and about so much of a meter is lost when
-/// the host loses power.
+/// Polls between two readings of the meter and of the host's addresses. Each costs a request to QEMU, and a power failure loses
+/// about this much usage.
 const METER_EVERY: u32 = 10;
 
-/// Without arguments, looks after the machine in whose folder this process works, and returns when it has ended. With
+/// Without arguments, watches the machine in whose folder this process works, and returns when it has ended. With
 /// them, this process becomes a part of a machine: its arguments are this crate's own.
 ///
 /// # Errors
 /// When the folder is not a machine's, the kernel does not tell about processes, or a part cannot be started.
 pub fn keep_machine(arguments: &[OsString]) -> io::Result<()> {
-    let Some((step, rest)) = arguments.split_first() else { return keep_here() };
+    let Some((step, rest)) = arguments.split_first() else { return run_in_current_dir() };
     match step.to_str() {
         Some(launch::START) => launch::start(rest),
         Some(launch::INSIDE) => launch::inside(rest),
@@ -83,36 +81,36 @@ pub fn starts_machine(arguments: &[OsString]) -> bool {
     matches!(arguments, [command, step, ..] if command == KEEPER_COMMAND && step == launch::START)
 }
 
-fn keep_here() -> io::Result<()> {
+fn run_in_current_dir() -> io::Result<()> {
     // The terminal of whoever started the node must not end it. It fails where it is the leader of a session already.
     let _ = rustix::process::setsid();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(keep(&env::current_dir()?))
+    runtime.block_on(watch(&env::current_dir()?))
 }
 
-async fn keep(dir: &Path) -> io::Result<()> {
+async fn watch(dir: &Path) -> io::Result<()> {
     let mut lease = B256::ZERO;
     let name = dir.file_name().unwrap_or_default().as_encoded_bytes();
     hex::decode_to_slice(name, lease.as_mut_slice())
         .map_err(|_| io::Error::other(format!("{} is not the folder of a machine", dir.display())))?;
     let Some(machine) = Process::find(lease, dir)? else { return Ok(()) };
-    // They may have changed while there was no keeper.
+    // They may have changed while there was no watchdog.
     let mut addresses = Vec::new();
-    // One wait for all looks: to begin it costs more than a look.
+    // One future serves all polls, because creating it costs more than a poll.
     let mut end = std::pin::pin!(machine.ended());
-    for look in 1_u32.. {
-        if let Ok(ended) = timeout(LOOK_EVERY, &mut end).await {
+    for poll in 1_u32.. {
+        if let Ok(ended) = timeout(POLL_INTERVAL, &mut end).await {
             // It is in its machine's group.
             uplink::ended(dir).await;
             limits::sweep();
             return ended;
         }
-        // What fails here is tried again after the next look.
+        // The next poll retries whatever fails here.
         let _ = uplink::restore(dir, &machine).await;
-        if look.is_multiple_of(METER_EVERY) {
+        if poll.is_multiple_of(METER_EVERY) {
             let _ = meter::note(dir, &machine).await;
         }
-        if look % METER_EVERY == 1 {
+        if poll % METER_EVERY == 1 {
             follow_host(&machine, &mut addresses);
         }
         for log in [CONSOLE, qemu::LOG] {
@@ -120,8 +118,8 @@ async fn keep(dir: &Path) -> io::Result<()> {
             let _ = console::trim(&dir.join(log));
         }
         if time_is_over(dir) {
-            // What did not work is tried again after the next look.
-            let _ = ending::end(&machine, dir, Some(PATIENCE)).await;
+            // The next poll retries a failed stop.
+            let _ = ending::end(&machine, dir, Some(SHUTDOWN_TIMEOUT)).await;
         }
     }
     Ok(())
@@ -133,13 +131,13 @@ fn follow_host(machine: &Process, known: &mut Vec<Ipv4Addr>) {
     if now == *known || !machine.has_own_network() {
         return;
     }
-    let told = launch::apply(reach::in_namespace(machine.pid()).arg(launch::NFT), &egress::new_host(&now));
-    if told.is_ok() {
+    let applied = launch::apply(reach::in_namespace(machine.pid()).arg(launch::NFT), &egress::new_host(&now));
+    if applied.is_ok() {
         *known = now;
     }
 }
 
-/// Starts the keeper of a machine's folder, unless there is one.
+/// Starts the watchdog of a machine's folder, unless there is one.
 pub(crate) fn ensure(program: &Path, dir: &Path) -> io::Result<()> {
     let Some(lock) = lock(dir, LOCK)? else { return Ok(()) };
     let mut command = Command::new(program);
@@ -149,7 +147,7 @@ pub(crate) fn ensure(program: &Path, dir: &Path) -> io::Result<()> {
     command.spawn().map(drop)
 }
 
-/// Waits until a machine's folder has no keeper and no uplink. Its machine must have ended.
+/// Waits until a machine's folder has no watchdog and no uplink. Its machine must have ended.
 pub(crate) async fn gone(dir: &Path) {
     let free = async {
         while [LOCK, uplink::LOG].iter().any(|name| matches!(lock(dir, name), Ok(None))) {
@@ -184,17 +182,17 @@ pub(crate) fn forget_past(dir: &Path) -> io::Result<()> {
 
 /// Whether a machine has had all of its time.
 pub(crate) fn time_is_over(dir: &Path) -> bool {
-    noted(dir).is_some_and(|(boot_then, left)| left == 0 && boot().is_ok_and(|now| now == boot_then))
+    read_deadline(dir).is_some_and(|(boot_then, left)| left == 0 && boot().is_ok_and(|now| now == boot_then))
 }
 
-/// `None` when nobody has said, or in another life of the host.
+/// `None` without a deadline, or with one from an earlier boot of the host.
 fn seconds_left(dir: &Path) -> Option<u64> {
-    let (boot_then, left) = noted(dir)?;
+    let (boot_then, left) = read_deadline(dir)?;
     (boot_then == boot().ok()?).then_some(left)
 }
 
 /// Which boot of the host the machine's time is about, and the seconds that are left of it.
-fn noted(dir: &Path) -> Option<(String, u64)> {
+fn read_deadline(dir: &Path) -> Option<(String, u64)> {
     let text = fs::read_to_string(dir.join(STOP_AT)).ok()?;
     let (boot_then, at) = text.trim_end().split_once(' ')?;
     Some((boot_then.to_owned(), at.parse::<u64>().ok()?.saturating_sub(since_boot())))
@@ -215,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_word_counts_and_is_forgotten_once_it_has_passed() {
+    fn the_newest_deadline_counts_and_is_forgotten_once_it_has_passed() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(seconds_left(dir.path()), None);
         stop_after(dir.path(), Duration::from_secs(7_000_000)).unwrap();
@@ -245,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_has_one_keeper() {
+    fn a_folder_has_one_watchdog() {
         let dir = tempfile::tempdir().unwrap();
         let first = lock(dir.path(), LOCK).unwrap();
         assert!(first.is_some() && lock(dir.path(), LOCK).unwrap().is_none());

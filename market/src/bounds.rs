@@ -1,5 +1,4 @@
-//! Values that people give, each with its bounds. The command line, the local API and the engines check
-//! by the same ones, when the value is given.
+//! The bounds of each kind of input value. The command line, the local API and the engines all check input against these.
 
 use crate::{
     amount::{format_duration, format_mib},
@@ -9,16 +8,19 @@ use crate::{
     },
 };
 
-/// A kind of value and what it may be.
+/// The minimum and maximum of one kind of value.
 #[derive(Clone, Copy, Debug)]
-pub struct Given {
-    /// What it is, with its article.
+pub struct ValueBounds {
+    /// The name of the value in messages, with its article.
     what: &'static str,
-    least: u64,
+    min: u64,
     /// `u64::MAX` for none.
-    most: u64,
+    max: u64,
     write: fn(u64) -> String,
 }
+
+/// The released name of [`ValueBounds`].
+pub use self::ValueBounds as Given;
 
 /// A value outside its bounds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,34 +33,35 @@ pub struct OutOfBounds {
 }
 
 /// How long a lease is.
-pub const LEASE: Given = seconds("a lease", MIN_DURATION_SECONDS, MAX_DURATION_SECONDS);
+pub const LEASE: ValueBounds = seconds("a lease", MIN_DURATION_SECONDS, MAX_DURATION_SECONDS);
 /// Time that is added to a lease.
-pub const TOP_UP: Given = seconds("a top-up", 1, MAX_DURATION_SECONDS);
+pub const TOP_UP: ValueBounds = seconds("a top-up", 1, MAX_DURATION_SECONDS);
 /// A bond, in time of the rate.
-pub const BOND: Given = seconds("a bond", 0, MAX_BOND_SECONDS);
+pub const BOND: ValueBounds = seconds("a bond", 0, MAX_BOND_SECONDS);
 /// From settlement to the running machine.
-pub const ACTIVATION: Given =
+pub const ACTIVATION: ValueBounds =
     seconds("the time to activate", MIN_ACTIVATE_WITHIN_SECONDS, MAX_ACTIVATE_WITHIN_SECONDS);
 /// How long a bid stands.
-pub const BID_LIFE: Given = Given {
+pub const BID_LIFE: ValueBounds = ValueBounds {
     what: "the life of a bid",
-    least: MIN_BID_LIFE_SECONDS,
-    most: MAX_BID_LIFE_SECONDS,
+    min: MIN_BID_LIFE_SECONDS,
+    max: MAX_BID_LIFE_SECONDS,
     write: format_duration,
 };
 /// Units of an offer or a bid.
-pub const UNITS: Given = count("the number of units");
+pub const UNITS: ValueBounds = count("the number of units");
 /// Virtual CPUs of a unit.
-pub const VCPUS: Given = count("the number of vCPUs");
+pub const VCPUS: ValueBounds = count("the number of vCPUs");
 /// Memory of a unit, MiB.
-pub const MEMORY: Given = Given { what: "the memory of a unit", least: 1, most: u64::MAX, write: mebibytes };
+pub const MEMORY: ValueBounds =
+    ValueBounds { what: "the memory of a unit", min: 1, max: u64::MAX, write: mebibytes };
 /// A price or top rate, base units a second.
-pub const RATE: Given = count("a rate in base units a second");
+pub const RATE: ValueBounds = count("a rate in base units a second");
 
 /// A port as people write it, `80`, `80/tcp`, `53/udp` or `udp/53`: its number, and whether it is of UDP.
 ///
 /// # Errors
-/// It is none.
+/// The text is not a port. The error is a `String` because this signature is released.
 pub fn parse_port(text: &str) -> Result<(u16, bool), String> {
     let (first, second) = text.trim().rsplit_once('/').unwrap_or((text.trim(), "tcp"));
     let (number, protocol) =
@@ -70,35 +73,36 @@ pub fn parse_port(text: &str) -> Result<(u16, bool), String> {
     number.map(|number| (number, is_udp)).ok_or_else(wrong)
 }
 
-const fn seconds(what: &'static str, least: u32, most: u32) -> Given {
-    Given { what, least: least as u64, most: most as u64, write: format_duration }
+const fn seconds(what: &'static str, min: u32, max: u32) -> ValueBounds {
+    ValueBounds { what, min: min as u64, max: max as u64, write: format_duration }
 }
 
-const fn count(what: &'static str) -> Given {
-    Given { what, least: 1, most: u64::MAX, write: |number| number.to_string() }
+const fn count(what: &'static str) -> ValueBounds {
+    ValueBounds { what, min: 1, max: u64::MAX, write: |number| number.to_string() }
 }
 
 fn mebibytes(mib: u64) -> String {
     format_mib(u32::try_from(mib).unwrap_or(u32::MAX))
 }
 
-impl Given {
-    /// Whether the value may be so.
+impl ValueBounds {
+    /// Checks that a value is within the bounds.
     ///
     /// # Errors
     /// It is out of bounds; the error names it, the bounds and the nearest one within.
     pub fn check(&self, value: impl Into<u64>) -> Result<(), OutOfBounds> {
         let value = value.into();
-        if (self.least..=self.most).contains(&value) {
+        if (self.min..=self.max).contains(&value) {
             return Ok(());
         }
-        let (least, most) = ((self.write)(self.least), (self.write)(self.most));
-        let bounds = match (self.least, self.most) {
-            (0, _) => format!("at most {most}"),
-            (_, u64::MAX) => format!("at least {least}"),
-            _ => format!("from {least} to {most}"),
+        let min = (self.write)(self.min);
+        let max = (self.write)(self.max);
+        let bounds = match (self.min, self.max) {
+            (0, _) => format!("at most {max}"),
+            (_, u64::MAX) => format!("at least {min}"),
+            _ => format!("from {min} to {max}"),
         };
-        let nearest = (self.write)(value.clamp(self.least, self.most));
+        let nearest = (self.write)(value.clamp(self.min, self.max));
         Err(OutOfBounds { what: self.what, value: (self.write)(value), bounds, nearest })
     }
 }
@@ -109,14 +113,14 @@ mod tests {
 
     #[test]
     fn what_is_out_of_bounds_is_named_with_the_bounds_and_the_nearest_value() {
-        for (given, value, said) in [
+        for (bounds, value, said) in [
             (LEASE, 240_u64, "a lease cannot be 4m: give from 5m to 366d, for example 5m"),
             (BOND, 90_000, "a bond cannot be 1d1h: give at most 1d, for example 1d"),
             (BID_LIFE, 5, "the life of a bid cannot be 5s: give from 15s to 10m, for example 15s"),
             (VCPUS, 0, "the number of vCPUs cannot be 0: give at least 1, for example 1"),
             (MEMORY, 0, "the memory of a unit cannot be 0MiB: give at least 1MiB, for example 1MiB"),
         ] {
-            assert_eq!(given.check(value).unwrap_err().to_string(), said);
+            assert_eq!(bounds.check(value).unwrap_err().to_string(), said);
         }
     }
 
@@ -134,9 +138,9 @@ mod tests {
 
     #[test]
     fn both_bounds_are_taken() {
-        for given in [LEASE, TOP_UP, BOND, ACTIVATION, BID_LIFE, UNITS, VCPUS, MEMORY, RATE] {
-            for value in [given.least, given.most] {
-                assert_eq!(given.check(value), Ok(()));
+        for bounds in [LEASE, TOP_UP, BOND, ACTIVATION, BID_LIFE, UNITS, VCPUS, MEMORY, RATE] {
+            for value in [bounds.min, bounds.max] {
+                assert_eq!(bounds.check(value), Ok(()));
             }
         }
     }

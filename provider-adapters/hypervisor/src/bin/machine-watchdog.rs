@@ -1,4 +1,4 @@
-//! The keeper alone, for the tests of this crate, which have no `sublet` binary. Nothing else uses it.
+//! The watchdog alone, for the tests of this crate, which have no `sublet` binary. Nothing else uses it.
 
 fn main() -> std::io::Result<()> {
     // After the program's name and the command.
