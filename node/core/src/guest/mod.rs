@@ -3,6 +3,7 @@
 //! A connection is made by the first command, and replaced by the first that finds it dead. Only opening a channel is ever
 //! repeated, so no command runs twice. One whose connection breaks fails with [`SshError::Lost`].
 
+pub mod agent;
 mod client;
 pub mod inspect;
 mod pool;
@@ -14,12 +15,12 @@ use alloy_primitives::B256;
 use futures::future::BoxFuture;
 use sublet_adapter::Connection;
 use sublet_market::{Access, clean_text};
-use tokio::io::{AsyncRead, AsyncWriteExt as _, DuplexStream, duplex, split};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex, split};
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::pool::Pool;
 pub use self::{
     client::Russh,
+    pool::Pool,
     ssh::{Channel, ReverseForward, Session, SshClient, SshError, Stdio},
 };
 use crate::{EngineError, error::AccessError, streams::BUFFER_BYTES};
@@ -60,6 +61,7 @@ pub struct Process {
 }
 
 impl Guest {
+    /// `dial` opens a stream to the ssh server that `access` describes.
     pub fn new<F>(
         pool: &Arc<Pool>,
         lease: B256,
@@ -90,12 +92,16 @@ impl Guest {
 
     /// Runs a command with a file as its input.
     pub async fn upload(&self, command: &str, file: &Path) -> Result<(), EngineError> {
+        self.upload_after(command, &[], file).await
+    }
+
+    async fn upload_after(&self, command: &str, prefix: &[u8], file: &Path) -> Result<(), EngineError> {
         let unreadable = |error| SshError::Unreadable { file: file.to_owned(), error };
-        let mut input = tokio::fs::File::open(file).await.map_err(unreadable)?;
+        let input = tokio::fs::File::open(file).await.map_err(unreadable)?;
         let bytes = input.metadata().await.map_err(unreadable)?.len();
         // As long again for the command's work on the file.
         let limit = 2 * LIMIT + Duration::from_secs(bytes / MIN_UPLOAD_RATE);
-        self.capture(command, None, &mut input, limit).await?;
+        self.capture(command, None, &mut prefix.chain(input), limit).await?;
         Ok(())
     }
 
@@ -133,7 +139,7 @@ impl Guest {
     }
 
     /// The command line that runs `command` as root.
-    pub fn as_root(&self, command: &str) -> String {
+    fn as_root(&self, command: &str) -> String {
         if self.access.user == "root" { command.to_owned() } else { format!("sudo -n {command}") }
     }
 

@@ -51,6 +51,7 @@ struct Link {
 }
 
 impl Pool {
+    /// An empty pool, which logs in with `client`.
     pub fn new(client: Arc<dyn SshClient>) -> Arc<Self> {
         Arc::new(Self { client, machines: Mutex::default() })
     }

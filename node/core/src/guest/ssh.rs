@@ -50,7 +50,9 @@ impl From<SshError> for EngineError {
 /// A loopback port of a machine that leads to an address of this host, as with `ssh -R`.
 #[derive(Debug, Clone, Copy)]
 pub struct ReverseForward {
+    /// The port in the machine.
     pub port: u16,
+    /// Where its connections go.
     pub to: SocketAddr,
 }
 

@@ -4,7 +4,7 @@
 mod error;
 mod reconcile;
 
-use std::sync::Arc;
+use std::{future::ready, sync::Arc};
 
 use alloy_primitives::{B256, keccak256};
 use sublet_adapter::support::LeaseLocks;
@@ -27,18 +27,15 @@ pub struct Addresses {
 }
 
 impl Addresses {
+    /// Nothing happens before [`Addresses::run`].
     pub fn new(core: Arc<Core>, buyer: Arc<Buyer>, stop: CancellationToken) -> Self {
         Self { core, buyer, jobs: Jobs::new(stop), turns: LeaseLocks::default() }
     }
 
     /// Reconciles until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut runner = Runner::every(PASS_INTERVAL, &stop).draining(&self.jobs);
-        while runner.next().await {
-            if let Err(error) = self.pass(&stop) {
-                tracing::warn!(%error, "a pass over the addresses failed; the next one tries again");
-            }
-        }
+        let runner = Runner::every(PASS_INTERVAL, &stop).draining(&self.jobs);
+        runner.run("the addresses", || ready(self.pass(&stop))).await;
     }
 
     fn pass(self: &Arc<Self>, stop: &CancellationToken) -> Result<(), EngineError> {

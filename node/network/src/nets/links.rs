@@ -12,7 +12,7 @@ use sublet_base::ssh;
 use sublet_buyer::{Buyer, NET_PORT};
 use sublet_core::{EngineError, error::NetError};
 use sublet_market::TunnelTarget;
-use sublet_runtime::Runner;
+use sublet_runtime::{Reconciler, Runner};
 use sublet_store::Net;
 use tokio::{
     sync::watch,
@@ -26,38 +26,36 @@ use super::{
     setup::{self, Known},
 };
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Before a machine that could not be connected is tried again.
 const PAUSE: Duration = Duration::from_secs(5);
 
 impl Nets {
     /// Keeps the machines of all networks connected until `stop`.
     pub async fn run(self: Arc<Self>, buyer: Arc<Buyer>, stop: CancellationToken) {
-        let (mut links, linker) = (Links::default(), Linker { nets: Arc::clone(&self), buyer });
-        let mut runner = Runner::every(LOOK_EVERY, &stop);
-        while runner.next().await {
-            match self.all() {
-                Ok(nets) => links.follow(&linker, nets),
-                Err(error) => tracing::warn!(%error, "cannot look after private networks; trying again"),
-            }
-        }
+        let linker = Linker { nets: self, buyer };
+        let links = Links { linker, tasks: JoinSet::new(), of_lease: HashMap::new(), names: HashMap::new() };
+        Runner::every(POLL_INTERVAL, &stop).run("the private networks", links).await;
     }
 }
 
 /// The tasks that keep machines connected; they end with this.
-#[derive(Default)]
 struct Links {
+    linker: Linker,
     tasks: JoinSet<()>,
     of_lease: HashMap<B256, AbortHandle>,
     /// Of each network, the machines that run.
     names: HashMap<String, watch::Sender<Vec<Known>>>,
 }
 
-impl Links {
+impl Reconciler for Links {
+    type Error = EngineError;
+
     /// Begins and ends tasks so that there is one for each machine that runs.
-    fn follow(&mut self, linker: &Linker, nets: Vec<(Net, Vec<Member>)>) {
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        let linker = &self.linker;
         let mut running = HashMap::new();
-        for (net, mut members) in nets {
+        for (net, mut members) in linker.nets.all()? {
             members.retain(|member| member.runs);
             let keys = linker.nets.keys.lock().clone();
             let known = |one: &Member| Known {
@@ -89,6 +87,7 @@ impl Links {
         let addresses: HashSet<Ipv4Addr> = running.into_values().collect();
         linker.nets.keys.lock().retain(|address, _| addresses.contains(address));
         while self.tasks.try_join_next().is_some() {}
+        Ok(())
     }
 }
 

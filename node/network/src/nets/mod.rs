@@ -80,6 +80,7 @@ impl BuyerHook for Nets {
 }
 
 impl Nets {
+    /// Nothing happens before [`Nets::run`].
     pub fn new(core: Arc<Core>) -> Self {
         Self { core, switches: Mutex::default(), troubles: Mutex::default(), keys: Mutex::default() }
     }

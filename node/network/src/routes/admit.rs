@@ -1,5 +1,7 @@
 //! Buyers' requests to set and remove routes.
 
+use std::io;
+
 use alloy_primitives::B256;
 use sublet_chain::LeaseHistory;
 use sublet_market::{
@@ -17,6 +19,17 @@ use super::{
 
 /// The most names and domains that one lease gets over time. Each can cost a certificate, of which authorities issue few.
 const MAX_NAMES_OF_LEASE: usize = 16;
+
+/// Why a buyer's domain is not served.
+#[derive(Debug, thiserror::Error)]
+enum Unverified {
+    #[error("this ingress serves no domains")]
+    NoDomains,
+    #[error("{domain} is not verified: add the DNS record {name} TXT \"{text}\"")]
+    NoRecord { domain: String, name: String, text: String },
+    #[error("{domain} is not verified, because DNS does not answer: {error}")]
+    NoAnswer { domain: String, error: io::Error },
+}
 
 impl Routes {
     /// Sets a route of the node `buyer`. Asking again changes nothing, and tells how it stands. A function's comes with a voucher.
@@ -43,7 +56,7 @@ impl Routes {
         }
         let is_verified = before.as_ref().is_some_and(|before| before.domain == route.domain);
         if let Some(domain) = route.domain.as_ref().filter(|_| !is_verified) {
-            status.problem = self.verify(buyer, domain).await.err();
+            status.problem = self.verify(buyer, domain).await.err().map(|error| error.to_string());
             route.domain.take_if(|_| status.problem.is_some());
         }
         if before.as_ref() != Some(&route) {
@@ -54,14 +67,12 @@ impl Routes {
             })?;
             tracing::info!(host = status.host, domain = route.domain, lease = %route.lease, "a route is set");
         }
-        let (mut own, mut of_domain) = (Ok(()), Ok(()));
         if let Some(domains) = self.settings.domains.as_ref().filter(|_| !route.passthrough) {
-            let domain =
-                async { if let Some(it) = &route.domain { domains.certify(it).await } else { Ok(()) } };
-            (own, of_domain) = tokio::join!(domains.certify(&status.host), domain);
+            let of_domain = async { domains.certify(route.domain.as_ref()?).await };
+            let (own, of_domain) = tokio::join!(domains.certify(&status.host), of_domain);
+            status.problem = status.problem.or(of_domain).or(own);
         }
         status.has_domain = route.domain.is_some();
-        status.problem = status.problem.or(of_domain.err()).or(own.err());
         Ok(Reply::Route(status))
     }
 
@@ -115,13 +126,13 @@ impl Routes {
         if is_its { Ok(()) } else { Err(refused("the lease is not yours, or the ticket is not for it")) }
     }
 
-    async fn verify(&self, buyer: B256, domain: &str) -> Result<(), String> {
+    async fn verify(&self, buyer: B256, domain: &str) -> Result<(), Unverified> {
         let (name, text) = ownership_record(buyer, domain);
-        let domains = self.settings.domains.as_ref().ok_or("this ingress serves no domains")?;
+        let domains = self.settings.domains.as_ref().ok_or(Unverified::NoDomains)?;
         match domains.txt_records(&name).await {
             Ok(found) if found.contains(&text) => Ok(()),
-            Ok(_) => Err(format!("{domain} is not verified: add the DNS record {name} TXT \"{text}\"")),
-            Err(why) => Err(format!("{domain} is not verified, because DNS does not answer: {why}")),
+            Ok(_) => Err(Unverified::NoRecord { domain: domain.to_owned(), name, text }),
+            Err(error) => Err(Unverified::NoAnswer { domain: domain.to_owned(), error }),
         }
     }
 

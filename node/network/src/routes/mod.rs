@@ -8,6 +8,7 @@ mod target;
 
 use std::{
     collections::{HashMap, HashSet},
+    io,
     sync::Arc,
     time::Duration,
 };
@@ -39,13 +40,11 @@ pub trait Domains: Send + Sync {
     ///
     /// # Errors
     /// Why DNS gave no answer.
-    async fn txt_records(&self, name: &str) -> Result<Vec<String>, String>;
+    async fn txt_records(&self, name: &str) -> io::Result<Vec<String>>;
 
-    /// Has a host's certificate issued or renewed if that is due, and waits some seconds for it.
-    ///
-    /// # Errors
-    /// Why there is none, or why it is not renewed.
-    async fn certify(&self, host: &str) -> Result<(), String>;
+    /// Has a host's certificate issued or renewed if that is due, and waits some seconds for it. Returns the route's problem if
+    /// there is no certificate, or if it is not renewed.
+    async fn certify(&self, host: &str) -> Option<String>;
 }
 
 /// What the operator of an HTTP ingress has configured.
@@ -91,6 +90,7 @@ pub struct Routes {
 }
 
 impl Routes {
+    /// Loads the stored routes.
     pub fn new(core: Arc<Core>, provider: Arc<Provider>, settings: RouteSettings) -> Self {
         let routes = Self {
             core,
@@ -107,16 +107,15 @@ impl Routes {
 
     /// Loads the stored routes, and deletes those of ended leases until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (mut runner, mut counted_since) = (Runner::every(SWEEP_EVERY, &stop), Instant::now());
-        while runner.next().await {
+        let mut counted_since = Instant::now();
+        let pass = || {
             if counted_since.elapsed() >= DAY {
                 self.changing.lock().remove(&B256::ZERO);
                 counted_since = Instant::now();
             }
-            if let Some(Err(error)) = stop.run_until_cancelled(self.sweep()).await {
-                tracing::warn!(%error, "cannot tell which routes have ended; trying again");
-            }
-        }
+            self.sweep()
+        };
+        Runner::every(SWEEP_EVERY, &stop).interruptible().run("the routes", pass).await;
     }
 
     async fn sweep(&self) -> Result<(), EngineError> {

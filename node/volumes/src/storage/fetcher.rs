@@ -1,18 +1,20 @@
 //! Fetches backups from buyers' machines while their nodes are off.
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{convert::Infallible, error::Error, future::ready, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_backup::{Kind, Link, Objects as _, Receipt, Schedule};
 use sublet_base::ssh::HOST_ALIAS;
-use sublet_buyer::GuestTunnels;
-use sublet_core::{Core, guest};
+use sublet_core::guest;
 use sublet_market::{Access, Ticket, limits::SSH_PORT, text::clean};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::repository::{Leased, Record};
+use super::{
+    StorageHost,
+    repository::{Leased, Record},
+};
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// Seconds: the shortest interval, and how long the buyer's node must have stayed away.
@@ -27,32 +29,27 @@ const RECEIPT_LIMIT: Duration = Duration::from_secs(60);
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-#[derive(Clone)]
-pub(super) struct Fetcher {
-    core: Arc<Core>,
-    tunnels: GuestTunnels,
-}
-
-impl Fetcher {
-    pub(super) fn new(core: &Arc<Core>) -> Self {
-        Self { core: Arc::clone(core), tunnels: GuestTunnels::new(Arc::clone(core)) }
+impl StorageHost {
+    /// Fetches unattended backups until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let jobs = Jobs::new(stop.clone());
+        let pass = || {
+            self.all().into_iter().for_each(|leased| self.fetch_if_due(leased, &jobs, stop.clone()));
+            ready(Ok::<_, Infallible>(()))
+        };
+        Runner::every(PASS_INTERVAL, &stop).draining(&jobs).run("the unattended backups", pass).await;
     }
 
-    pub(super) async fn run(self, leases: impl Fn() -> Vec<Arc<Leased>>, stop: &CancellationToken) {
-        let jobs = Jobs::new(stop.clone());
-        let mut runner = Runner::every(PASS_INTERVAL, stop).draining(&jobs);
-        while runner.next().await {
-            for leased in leases() {
-                let Some(record) = leased.if_due(self.core.now(), MIN_INTERVAL) else { continue };
-                let (fetcher, stop) = (self.clone(), stop.clone());
-                jobs.start(leased.lease, async move {
-                    if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(fetcher.fetch(&leased, record))).await {
-                        tracing::info!(lease = %leased.lease, error = clean(&error.to_string()), "an unattended backup failed");
-                    }
-                    JobEnd::Done
-                });
+    fn fetch_if_due(self: &Arc<Self>, leased: Arc<Leased>, jobs: &Arc<Jobs>, stop: CancellationToken) {
+        let Some(record) = leased.if_due(self.core.now(), MIN_INTERVAL) else { return };
+        let host = Arc::clone(self);
+        jobs.start(leased.lease, async move {
+            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(host.fetch(&leased, record))).await {
+                let error = clean(&error.to_string());
+                tracing::info!(lease = %leased.lease, error, "an unattended backup failed");
             }
-        }
+            JobEnd::Done
+        });
     }
 
     async fn fetch(

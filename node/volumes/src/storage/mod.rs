@@ -18,14 +18,13 @@ use sublet_adapter::{
 };
 use sublet_backup::{Kind, Location, Objects, S3Location};
 use sublet_base::home::Home;
+use sublet_buyer::GuestTunnels;
 use sublet_core::{Core, EngineError};
 use sublet_store::Promise;
-use tokio_util::sync::CancellationToken;
 
 pub use self::no_machines::NoMachines;
 use self::{
     backend::WithStorage,
-    fetcher::Fetcher,
     repository::{Leased, Record, unusable},
 };
 
@@ -41,6 +40,8 @@ pub struct StorageSettings {
 pub struct StorageHost {
     core: Arc<Core>,
     home: Home,
+    /// To the machines whose backups it fetches.
+    tunnels: GuestTunnels,
     /// This node's own part of the folder and the bucket.
     place: StorageSettings,
     leases: Mutex<BTreeMap<B256, Arc<Leased>>>,
@@ -54,7 +55,9 @@ impl StorageHost {
         if let Some(bucket) = &mut place.bucket {
             bucket.url = format!("{}/{owner}", bucket.url.trim_end_matches('/'));
         }
-        let host = Self { core: Arc::clone(core), home: home.clone(), place, leases: Mutex::default() };
+        let tunnels = GuestTunnels::new(Arc::clone(core));
+        let host =
+            Self { core: Arc::clone(core), home: home.clone(), tunnels, place, leases: Mutex::default() };
         let dir = host.place.dir.display();
         let is_leased = |it: &Promise| it.is_storage() && it.holds_capacity() && it.instance.is_some();
         if !host.place.dir.exists() && core.store.all::<Promise>()?.iter().any(is_leased) {
@@ -84,11 +87,6 @@ impl StorageHost {
     /// A backend that has these repositories beside its machines.
     pub fn beside(self: &Arc<Self>, machines: Arc<dyn Backend>) -> Arc<dyn Backend> {
         Arc::new(WithStorage { host: Arc::clone(self), machines })
-    }
-
-    /// Fetches unattended backups until `stop`.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        Fetcher::new(&self.core).run(|| self.all(), &stop).await;
     }
 
     fn records(&self) -> io::Result<Vec<(B256, Record)>> {

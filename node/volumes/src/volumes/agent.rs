@@ -1,11 +1,10 @@
 //! The script that runs in a machine, and its answer. The provider can forge that.
 
 use alloy_primitives::{B64, B256};
-use sublet_base::ssh::quoted;
+use sublet_core::guest::agent::{Agent, assignments, replies};
 use sublet_store::{Volume, VolumeHolder};
 
-const SCRIPT: &str = include_str!("agent.sh");
-const INSTALLER: &str = include_str!("install.sh");
+const AGENT: Agent = Agent { name: "volumes", script: include_str!("agent.sh") };
 
 /// What the machine is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,10 +16,8 @@ pub(super) enum Action {
     LastBackup,
 }
 
-pub(super) struct Order<'a> {
+pub(super) struct Order {
     pub(super) action: Action,
-    pub(super) volume: &'a Volume,
-    pub(super) holder: &'a VolumeHolder,
     pub(super) mark: B64,
     /// The mark without which a disk makes no backup.
     pub(super) ancestor: Option<B64>,
@@ -28,17 +25,12 @@ pub(super) struct Order<'a> {
     pub(super) snapshot: Option<B256>,
 }
 
-impl Order<'_> {
-    pub(super) fn script(&self, repository: &str) -> String {
-        let verb = if self.action == Action::Attach { "attach" } else { "backup" };
-        format!("{}{SCRIPT}main {verb}\n", self.variables(repository))
-    }
-
-    fn variables(&self, repository: &str) -> String {
-        let Volume { name, key, policy, .. } = self.volume;
-        assign(&[
+impl Order {
+    pub(super) fn script(&self, volume: &Volume, holder: &VolumeHolder, repository: &str) -> String {
+        let Volume { name, key, policy, .. } = volume;
+        let variables = [
             ("NAME", name.as_str()),
-            ("MOUNT", &self.holder.path),
+            ("MOUNT", &holder.path),
             ("MARK", &self.mark.to_string()),
             ("ANCESTOR", &self.ancestor.map(|mark| mark.to_string()).unwrap_or_default()),
             ("SNAPSHOT", &self.snapshot.map(|id| format!("{id:x}")).unwrap_or_default()),
@@ -47,12 +39,9 @@ impl Order<'_> {
             ("IS_LAST", if self.action == Action::LastBackup { "yes" } else { "" }),
             ("RESTIC_REPOSITORY", repository),
             ("RESTIC_PASSWORD", key),
-        ])
+        ];
+        AGENT.call(&variables, &["main", if self.action == Action::Attach { "attach" } else { "backup" }])
     }
-}
-
-fn assign(variables: &[(&str, &str)]) -> String {
-    variables.iter().map(|(name, value)| format!("{name}={}\n", quoted(value))).collect()
 }
 
 /// The script that lets storage providers ask for backups. `logins` are the leases of their copies, and their ssh keys.
@@ -63,16 +52,24 @@ pub(super) fn installer(
     secret: &str,
     logins: &[(B256, String)],
 ) -> String {
-    let order =
-        Order { action: Action::Backup, volume, holder, mark: B64::ZERO, ancestor: None, snapshot: None };
-    let more = assign(&[("SECRET", secret), ("EVERY", &volume.policy.every.to_string())]);
-    let agent = format!("{}{more}{SCRIPT}unattended \"$@\"\n", order.variables("rclone:"));
+    let settings = assignments(&[
+        ("NAME", &volume.name),
+        ("MOUNT", &holder.path),
+        ("BEFORE", &volume.policy.before),
+        ("AFTER", &volume.policy.after),
+        ("IS_LAST", ""),
+        ("RESTIC_REPOSITORY", "rclone:"),
+        ("RESTIC_PASSWORD", &volume.key),
+        ("SECRET", secret),
+        ("EVERY", &volume.policy.every.to_string()),
+    ]);
     let copies: Vec<_> = volume.storage.copies.iter().map(|copy| format!("{:x}", copy.lease)).collect();
-    let variables =
-        assign(&[("NAME", &volume.name), ("LOGIN", user), ("COPIES", &copies.join(" ")), ("AGENT", &agent)]);
-    let admissions: String =
-        logins.iter().map(|(copy, key)| format!("admit {copy:x} {}\n", quoted(key))).collect();
-    format!("{variables}{INSTALLER}{admissions}")
+    let mut words = vec!["install".to_owned()];
+    words.extend(logins.iter().flat_map(|(copy, key)| [format!("{copy:x}"), key.clone()]));
+    AGENT.call(
+        &[("NAME", &volume.name), ("LOGIN", user), ("COPIES", &copies.join(" ")), ("SETTINGS", &settings)],
+        &words,
+    )
 }
 
 /// An order that was carried out.
@@ -122,7 +119,7 @@ pub(crate) enum AgentError {
 }
 
 pub(super) fn parse(output: &str) -> Result<Done, AgentError> {
-    let answer = output.lines().find_map(|line| line.strip_prefix("sublet-volume ")).unwrap_or_default();
+    let answer = replies(output, "sublet-volume").next().unwrap_or_default();
     let (outcome, bytes) = answer.split_once(' ').unwrap_or((answer, ""));
     let bytes = bytes.parse().unwrap_or(0);
     Err(match outcome {

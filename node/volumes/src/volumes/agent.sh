@@ -1,9 +1,8 @@
 #!/bin/sh
-# Runs as root in a machine with a volume. The node sends it with the variables below and a last line `main attach` or
-# `main backup`, or installs it with `unattended`.
-# It prints one line, which agent.rs reads. docs/design/volumes.md describes the layout.
+# The agent of a machine with a volume: main attach | main backup | install [COPY KEY]... | unattended COPY MARK SNAPSHOT
+# agent.rs sets its variables, and reads the one line that it prints. docs/design/volumes.md describes the layout.
 set -eu
-: "${NAME:?}" "${MOUNT:?}" "${MARK:?}" "${ANCESTOR?}" "${SNAPSHOT?}" "${BEFORE?}" "${AFTER?}" "${IS_LAST?}"
+: "${NAME:?}"
 export RESTIC_REPOSITORY RESTIC_PASSWORD LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 ROOT=/var/lib/sublet-volumes
 POOL=$ROOT/pool
@@ -19,7 +18,7 @@ AT_BOOT=nofail,x-systemd.before=local-fs.target
 
 has() { command -v "$1" >/dev/null; }
 
-answer() { trap - EXIT && echo "sublet-volume $*" >&3 && exit 0; }
+answer() { trap - EXIT && reply sublet-volume "$@" >&3 && exit 0; }
 
 failed() {
   if grep -qi 'no space left' "$LOG" || [ "$(stat -f -c %a $ROOT)" -lt 256 ]; then answer disk-full; fi
@@ -180,6 +179,7 @@ unattended() {
 }
 
 main() {
+  : "${MOUNT:?}" "${MARK:?}" "${ANCESTOR?}" "${SNAPSHOT?}" "${BEFORE?}" "${AFTER?}" "${IS_LAST?}"
   exec 3>&1
   if [ ! -d /run/systemd/system ]; then answer no-tools; fi
   cd /
@@ -190,4 +190,58 @@ main() {
   flock -w 60 4 || answer busy
   trap failed EXIT
   "$1" </dev/null >"$LOG" 2>&1
+}
+
+# admit COPY KEY
+admit() {
+  hash=$(echo "$2" | sha256sum | cut -c-64)
+  mkdir -p "$1"
+  echo "$hash" | write_file "$1/key"
+  as_root=
+  [ "$LOGIN" = root ] || as_root="sudo -n "
+  line="restrict,command=\"${as_root}sh $UNATTENDED/login $hash \\\"\$SSH_ORIGINAL_COMMAND\\\"\" $2 sublet-storage"
+  keys=$(getent passwd "$LOGIN" | cut -d: -f6)/.ssh/authorized_keys
+  grep -qxF "$line" "$keys" || printf '\n%s\n' "$line" >>"$keys"
+}
+
+# Lets storage providers ask for backups. $SETTINGS sets the variables of `unattended`, and $COPIES lists the copies that stay.
+install() {
+  : "${LOGIN:?}" "${SETTINGS:?}" "${COPIES?}"
+  umask 077
+  mkdir -p "$UNATTENDED/volumes/$NAME"
+  cd $UNATTENDED
+
+  # The forced command. It gets the hash of the provider's key, and the provider's order: COPY MARK SNAPSHOT.
+  # The agents of other volumes may be of other versions, so their arguments never change.
+  write_file login <<'END'
+case $2 in *[!0-9a-fx\ ]*) exit 1 ;; esac
+echo "$2" | grep -Eqx '[0-9a-f]{64} 0x[0-9a-f]{16} [0-9a-f]{64}' || exit 1
+for copy in "${0%/*}"/volumes/*/"${2%% *}"; do
+  if grep -qsxF "$1" "$copy/key"; then exec sh "$copy/../agent" $2; fi
+done
+exit 1
+END
+
+  # restic starts this as its rclone. It leads to the login's standard streams.
+  write_file bridge <<'END'
+cat <&5 &
+exec >&6
+cat
+kill $! 2>/dev/null
+exit 0
+END
+
+  cd "volumes/$NAME"
+  # It must work after a boot too, without the node.
+  script=$(cat "$AGENT")
+  printf '%s\n' "$SETTINGS" 'set -- unattended "$@"' "$script" | write_file agent
+  for copy in */; do
+    case $COPIES in *"${copy%/}"*) continue ;; esac
+    btrfs subvolume delete "$OWN/frozen-${copy%/}" >/dev/null 2>&1 || true
+    rm -rf "./$copy"
+  done
+  while [ $# -gt 0 ]; do
+    admit "$1" "$2"
+    shift 2
+  done
 }

@@ -5,6 +5,21 @@ use sublet_core::error::{Kind, ServiceError};
 
 use super::agent::AgentError;
 
+/// Why a transfer was cut off.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Interruption {
+    #[error("the target failed")]
+    TargetFailed,
+    #[error("it was too slow")]
+    TooSlow,
+    #[error("its lease is ending")]
+    LeaseEnding,
+    #[error("the volume has left that machine")]
+    Left,
+    #[error(transparent)]
+    Guest(sublet_core::EngineError),
+}
+
 /// Why a volume cannot be used or changed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum VolumeError {
@@ -45,7 +60,7 @@ pub(crate) enum VolumeError {
     )]
     NoBackup,
     #[error("the transfer was cut off ({why}): the node tries again, and earlier backups are whole")]
-    CutOff { why: String },
+    CutOff { why: Interruption },
     #[error("its machine has reported a backup, but has not sent exactly one: the node tries again")]
     NotOneSnapshot,
     #[error("copies, size, price and prepaid time are settings of rented storage: add --to market")]

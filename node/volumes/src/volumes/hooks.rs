@@ -18,6 +18,7 @@ use super::{
 /// A provider that repeats its notice causes one backup in this time, seconds.
 const NOTICE_PAUSE: u64 = 60;
 
+/// The volumes' part in the buyer's bids and closes.
 pub struct VolumeHook(pub Arc<Core>);
 
 /// Fails if a deployment's volumes are in use elsewhere. Returns what its owner should know.
@@ -109,58 +110,42 @@ impl BuyerHook for VolumeHook {
     }
 
     fn on_restore(&self) -> Result<(), EngineError> {
-        for volume in self.0.store.all::<Volume>()?.iter().filter(|it| it.plan().is_some()) {
-            self.0
-                .store
-                .update::<Volume>(volume.name.as_bytes(), |volume| volume.storage.is_restored = true)?;
+        let store = &self.0.store;
+        for volume in store.all::<Volume>()?.iter().filter(|it| it.plan().is_some()) {
+            store.update::<Volume>(volume.name.as_bytes(), |volume| volume.storage.is_restored = true)?;
         }
         Ok(())
     }
 
     fn delays_end(&self, purchase: &Purchase, ending: Ending) -> Result<bool, EngineError> {
-        let holders = self.0.store.all::<Volume>()?.into_iter().filter_map(|volume| volume.holder);
-        let earlier = machines::earlier_leases(&self.0.store, purchase)?;
+        let store = &self.0.store;
+        let holders = store.all::<Volume>()?.into_iter().filter_map(|volume| volume.holder);
+        let earlier = machines::earlier_leases(store, purchase)?;
         let mut has_one = false;
         for holder in holders {
             // The volume follows a migration in the next pass after the old lease's end.
             let follows = earlier.contains(&holder.lease)
-                && self
-                    .0
-                    .store
-                    .get::<Purchase>(holder.lease.as_slice())?
-                    .is_none_or(|old| old.ending.is_some());
+                && store.get::<Purchase>(holder.lease.as_slice())?.is_none_or(|old| old.ending.is_some());
             has_one |= holder.lease == purchase.id || follows;
         }
-        let is_paid = self
-            .0
-            .store
-            .get::<ChainLease>(purchase.id.as_slice())?
-            .is_some_and(|lease| lease.view.is_paid(self.0.now()));
+        let lease = store.get::<ChainLease>(purchase.id.as_slice())?;
+        let is_paid = lease.is_some_and(|lease| lease.view.is_paid(self.0.now()));
         Ok(has_one && is_paid && State::of(purchase, Some(ending)) == State::Closing)
     }
 
     fn on_notice(&self, lease: B256) -> Result<(), EngineError> {
         let now = self.0.now();
+        let is_new = |of: B256, notice_at: u64| of == lease && now >= notice_at + NOTICE_PAUSE;
         for volume in self.0.store.all::<Volume>()? {
-            if volume
-                .storage
-                .copies
-                .iter()
-                .any(|copy| copy.lease == lease && now >= copy.notice_at + NOTICE_PAUSE)
-            {
+            if volume.storage.copies.iter().any(|copy| is_new(copy.lease, copy.notice_at)) {
                 self.0.store.update::<Volume>(volume.name.as_bytes(), |Volume { storage, .. }| {
-                    storage
-                        .copies
-                        .iter_mut()
-                        .filter(|copy| copy.lease == lease)
-                        .for_each(|copy| copy.notice_at = now);
+                    for copy in storage.copies.iter_mut().filter(|copy| copy.lease == lease) {
+                        copy.notice_at = now;
+                    }
                     storage.due_at = 0;
                 })?;
             }
-            if volume
-                .holder
-                .is_some_and(|holder| holder.lease == lease && now >= holder.notice_at + NOTICE_PAUSE)
-            {
+            if volume.holder.is_some_and(|holder| is_new(holder.lease, holder.notice_at)) {
                 self.0.store.update::<Volume>(volume.name.as_bytes(), |volume| {
                     volume.holder.iter_mut().for_each(|holder| holder.notice_at = now);
                 })?;

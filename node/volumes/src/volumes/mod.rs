@@ -23,10 +23,11 @@ use alloy_primitives::keccak256;
 use parking_lot::Mutex;
 use sublet_adapter::support::LeaseLocks;
 use sublet_buyer::Buyer;
-use sublet_core::{Core, EngineError, random};
+use sublet_core::{Core, EngineError, PASS_INTERVAL, random};
 use sublet_infra::volume::check_name;
-use sublet_runtime::Jobs;
+use sublet_runtime::{Jobs, Runner};
 use sublet_store::{Purchase, Volume, VolumeBackup, VolumeTarget};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use self::hooks::{admit_deployment, are_awaited, without_last_backup};
@@ -35,7 +36,7 @@ use self::{
     export::Exports,
     machines::State,
     market::{Poll, copies, recovery::Recovery},
-    reconciler::Reconciler,
+    reconciler::VolumeReconciler,
     records::Records,
     worker::Worker,
 };
@@ -82,6 +83,7 @@ pub struct Volumes {
 }
 
 impl Volumes {
+    /// Nothing happens before [`Volumes::run`].
     pub fn new(core: Arc<Core>, buyer: Arc<Buyer>, stop: CancellationToken) -> Arc<Self> {
         let records = Records(core);
         let worker = Worker {
@@ -101,7 +103,9 @@ impl Volumes {
 
     /// Attaches and backs up volumes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        Reconciler { worker: &self.worker, jobs: &self.jobs, stop }.run().await;
+        let Self { worker, jobs, .. } = &*self;
+        let reconciler = VolumeReconciler { worker, jobs, stop: &stop, leases_checked_at: Instant::now() };
+        Runner::every(PASS_INTERVAL, &stop).draining(jobs).run("the volumes", reconciler).await;
     }
 
     /// All volumes, by name.

@@ -3,8 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::keccak256;
-use sublet_core::PASS_INTERVAL;
-use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_runtime::{JobEnd, Jobs, Reconciler};
 use sublet_store::Volume;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -19,30 +18,23 @@ use super::{
 
 const LEASES_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct Reconciler<'a> {
+pub(super) struct VolumeReconciler<'a> {
     pub(super) worker: &'a Arc<Worker>,
     pub(super) jobs: &'a Arc<Jobs>,
-    pub(super) stop: CancellationToken,
+    pub(super) stop: &'a CancellationToken,
+    pub(super) leases_checked_at: Instant,
 }
 
-impl Reconciler<'_> {
-    pub(super) async fn run(self) {
-        let mut runner = Runner::every(PASS_INTERVAL, &self.stop).draining(self.jobs);
-        let mut tended_at = Instant::now();
-        while runner.next().await {
-            if tended_at.elapsed() >= LEASES_INTERVAL {
-                tended_at = Instant::now();
-                if let Err(error) = self.tend_leases().await {
-                    tracing::warn!(%error, "cannot look after the storage leases; trying again");
-                }
-            }
-            if let Err(error) = self.pass() {
-                tracing::warn!(%error, "a pass over the volumes failed; the next one tries again");
+impl Reconciler for VolumeReconciler<'_> {
+    type Error = VolumeError;
+
+    async fn pass(&mut self) -> Result<(), VolumeError> {
+        if self.leases_checked_at.elapsed() >= LEASES_INTERVAL {
+            self.leases_checked_at = Instant::now();
+            if let Err(error) = self.maintain_leases().await {
+                tracing::warn!(%error, "cannot look after the storage leases; trying again");
             }
         }
-    }
-
-    fn pass(&self) -> Result<(), VolumeError> {
         let store = &self.worker.records.0.store;
         let volumes = store.all::<Volume>()?;
         let machines = machines::all(store, &volumes)?;
@@ -51,15 +43,17 @@ impl Reconciler<'_> {
             self.start(name, true);
         }
         for volume in &volumes {
-            if let Err(error) = self.tend(volume, &machines) {
+            if let Err(error) = self.advance(volume, &machines) {
                 tracing::warn!(volume = volume.name, %error, "cannot record a volume's machine; trying again");
             }
         }
         Ok(())
     }
+}
 
+impl VolumeReconciler<'_> {
     /// It needs no volume's lock, so that a long transfer delays no renewal.
-    async fn tend_leases(&self) -> Result<(), VolumeError> {
+    async fn maintain_leases(&self) -> Result<(), VolumeError> {
         for lease in self.worker.recovery.unclaimed()? {
             let (worker, stop) = (Arc::clone(self.worker), self.stop.clone());
             self.jobs.start(lease, async move {
@@ -85,7 +79,7 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    fn tend(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {
+    fn advance(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {
         let (records, name) = (&self.worker.records, &volume.name);
         match self.worker.next_step(volume, machines) {
             Step::Wait => return Ok(()),

@@ -94,10 +94,7 @@ impl Repository {
                     moved_to: Some(MARKET.to_owned()),
                     ..VolumeCatalog::default()
                 };
-                Ok(self
-                    .objects
-                    .put(Object::Catalog, serde_json::json!(catalog).to_string().into_bytes(), 0)
-                    .await?)
+                Ok(self.write(&catalog).await?)
             }
             (None, _) => Err(VolumeError::ForeignRepository { place: self.place.clone() }),
         }
@@ -160,7 +157,7 @@ impl Repository {
         let mut catalog = self.catalog.clone();
         change(&mut catalog);
         catalog.serial = catalog.serial.saturating_add(1).max(self.min_serial);
-        self.objects.put(Object::Catalog, serde_json::json!(catalog).to_string().into_bytes(), 0).await?;
+        self.write(&catalog).await?;
         self.catalog = catalog;
         Ok(())
     }
@@ -276,6 +273,10 @@ impl Repository {
             return Err(VolumeError::RepositoryMissing { place: self.place.clone() });
         }
         Ok(self.objects.clear().await?)
+    }
+
+    async fn write(&self, catalog: &VolumeCatalog) -> Result<(), BackupError> {
+        self.objects.put(Object::Catalog, serde_json::json!(catalog).to_string().into_bytes(), 0).await
     }
 
     async fn run(&self, task: Task) -> Result<(), BackupError> {

@@ -5,12 +5,12 @@ use std::{ops::Range, sync::Arc, time::Duration};
 use sublet_backup::{Objects, Rights, Session};
 use sublet_buyer::Buyer;
 use sublet_core::{guest::ReverseForward, random};
-use sublet_store::Volume;
+use sublet_store::{Volume, VolumeHolder};
 use tokio::time::{Instant, sleep};
 
 use super::{
     agent::{self, Action, Done, Order},
-    error::VolumeError,
+    error::{Interruption, VolumeError},
 };
 
 /// The machine listens on a random one of these, below Linux's ephemeral ports.
@@ -23,32 +23,36 @@ const MIN_TRANSFER_RATE: u64 = 32 << 10;
 const MIN_READ_RATE: u64 = 16 << 20;
 /// A backup counts for this much towards the next prune, which also merges its small files.
 const MIN_COUNTED_BYTES: u64 = 512 << 10;
-pub(super) const LEFT: &str = "the volume has left that machine";
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct Transfer<'a> {
     pub(super) buyer: &'a Buyer,
-    pub(super) order: Order<'a>,
+    pub(super) volume: &'a Volume,
+    pub(super) holder: &'a VolumeHolder,
     pub(super) disk_bytes: u64,
 }
 
 impl Transfer<'_> {
     /// Returns the machine's answer and the bytes that it has sent. It has no access afterwards.
-    pub(super) async fn run(&self, objects: &Arc<dyn Objects>) -> Result<(Done, u64), VolumeError> {
-        let rights = if self.order.action == Action::Attach { Rights::Read } else { Rights::Append };
+    pub(super) async fn run(
+        &self,
+        order: Order,
+        objects: &Arc<dyn Objects>,
+    ) -> Result<(Done, u64), VolumeError> {
+        let rights = if order.action == Action::Attach { Rights::Read } else { Rights::Append };
         let (session, _open) = Session::new(Arc::clone(objects), rights, self.disk_bytes.saturating_mul(2))?;
         let port = PORTS.start + u16::from_be_bytes(random()?) % (PORTS.end - PORTS.start);
         let forward = ReverseForward { port, to: self.buyer.core().restic.serve(&session).await? };
-        let script = self.order.script(&session.url(port));
-        let run = async { self.buyer.guest(self.order.holder.lease)?.run_forwarding(&script, forward).await };
+        let script = order.script(self.volume, self.holder, &session.url(port));
+        let run = async { self.buyer.guest(self.holder.lease)?.run_forwarding(&script, forward).await };
         let output = tokio::select! {
             biased;
-            output = run => output.map_err(|error| error.to_string()),
-            () = session.ended() => Err("the target failed".to_owned()),
-            why = self.watch(&session) => Err(why.to_owned()),
+            output = run => output.map_err(Interruption::Guest),
+            () = session.ended() => Err(Interruption::TargetFailed),
+            why = self.watch(order.action, &session) => Err(why),
         };
         let (finished, sent) = (session.finish().await, session.traffic().written);
-        self.buyer.core().store.update::<Volume>(self.order.volume.name.as_bytes(), |volume| {
+        self.buyer.core().store.update::<Volume>(self.volume.name.as_bytes(), |volume| {
             volume.unchecked_bytes =
                 volume.unchecked_bytes.saturating_add(if sent > 0 { sent.max(MIN_COUNTED_BYTES) } else { 0 });
         })?;
@@ -57,7 +61,7 @@ impl Transfer<'_> {
     }
 
     /// Returns when the transfer is to be cut off, and why.
-    async fn watch(&self, session: &Session) -> &'static str {
+    async fn watch(&self, action: Action, session: &Session) -> Interruption {
         let began = Instant::now();
         loop {
             sleep(WATCH_EVERY).await;
@@ -66,18 +70,18 @@ impl Transfer<'_> {
                 + (traffic.read + traffic.written) / MIN_TRANSFER_RATE
                 + self.disk_bytes / MIN_READ_RATE;
             if began.elapsed().as_secs() > limit {
-                return "it was too slow";
+                return Interruption::TooSlow;
             }
-            if self.order.action == Action::Attach
-                && self.buyer.purchase_of(self.order.holder.lease).is_ok_and(|it| it.ending.is_some())
+            if action == Action::Attach
+                && self.buyer.purchase_of(self.holder.lease).is_ok_and(|it| it.ending.is_some())
             {
-                return "its lease is ending";
+                return Interruption::LeaseEnding;
             }
-            let volume = self.buyer.core().store.get::<Volume>(self.order.volume.name.as_bytes());
+            let volume = self.buyer.core().store.get::<Volume>(self.volume.name.as_bytes());
             if volume.is_ok_and(|volume| {
-                volume.and_then(|it| it.holder).is_none_or(|it| it.lease != self.order.holder.lease)
+                volume.and_then(|it| it.holder).is_none_or(|it| it.lease != self.holder.lease)
             }) {
-                return LEFT;
+                return Interruption::Left;
             }
         }
     }

@@ -10,18 +10,18 @@ use sublet_base::failpoint;
 use sublet_buyer::Buyer;
 use sublet_core::random;
 use sublet_runtime::JobEnd;
-use sublet_store::{Volume, VolumeBackup, VolumeHolder};
+use sublet_store::{Volume, VolumeBackup};
 use tokio::time::Instant;
 
 use super::{
     agent::{Action, AgentError, Order},
     decide::{CHECK_EVERY, Step, Work, decide, has_storage},
-    error::VolumeError,
+    error::{Interruption, VolumeError},
     machines::{self, Machine},
     market::{Poll, recovery::Recovery, renter::Renter, upkeep::Upkeep},
     records::Records,
     repository::{Repository, newest_link},
-    transfer::{LEFT, Transfer},
+    transfer::Transfer,
 };
 
 /// The pause after a failure is as long as the attempt took, within these bounds.
@@ -108,13 +108,13 @@ impl Worker {
         let lease = volume.holder.as_ref().map(|holder| holder.lease);
         let disk_bytes = machines.iter().find(|one| Some(one.lease) == lease).map_or(0, |one| one.disk_bytes);
         let began = Instant::now();
-        let (mut poll, mut error) = match Box::pin(Poll::begin(&self.buyer, &volume)).await {
-            Ok(poll) => (poll, None),
+        let (poll, error) = match Box::pin(Poll::begin(&self.buyer, &volume)).await {
+            Ok(mut poll) => {
+                let error = Box::pin(self.perform(work, &volume, poll.as_mut(), disk_bytes)).await.err();
+                (poll, error)
+            }
             Err(error) => (None, Some(error)),
         };
-        if error.is_none() {
-            error = Box::pin(self.perform(work, &volume, poll.as_mut(), disk_bytes)).await.err();
-        }
         let pause = match &error {
             _ if work == Work::Close => MIN_PAUSE,
             Some(VolumeError::Agent(AgentError::Unreadable)) => UNREADABLE_PAUSE,
@@ -175,9 +175,14 @@ impl Worker {
         let done = match (work, &volume.holder) {
             (Work::Check, _) => self.check(&known, &mut repository).await,
             (Work::Open | Work::Poll, _) | (_, None) => return Ok(()),
-            _ if known.holder.is_none() => Err(VolumeError::CutOff { why: LEFT.to_owned() }),
-            (Work::Attach, Some(holder)) => self.attach((&known, holder), &mut repository, disk_bytes).await,
-            (_, Some(holder)) => self.back_up(work, (&known, holder), &mut repository, disk_bytes).await,
+            _ if known.holder.is_none() => Err(VolumeError::CutOff { why: Interruption::Left }),
+            (_, Some(holder)) => {
+                let transfer = Transfer { buyer: &self.buyer, volume: &known, holder, disk_bytes };
+                match work {
+                    Work::Attach => Self::attach(transfer, &mut repository).await,
+                    _ => self.back_up(work, transfer, &mut repository).await,
+                }
+            }
         };
         self.records.update(&volume.name, |volume| repository.copy_to(volume)).and(done)
     }
@@ -189,16 +194,8 @@ impl Worker {
             .map(drop)
     }
 
-    fn transfer<'a>(&'a self, order: Order<'a>, disk_bytes: u64) -> Transfer<'a> {
-        Transfer { buyer: &self.buyer, order, disk_bytes }
-    }
-
-    async fn attach(
-        &self,
-        (volume, holder): (&Volume, &VolumeHolder),
-        repository: &mut Repository,
-        disk_bytes: u64,
-    ) -> Result<(), VolumeError> {
+    async fn attach(transfer: Transfer<'_>, repository: &mut Repository) -> Result<(), VolumeError> {
+        let volume = transfer.volume;
         match repository.discard_untrusted().await {
             // A full target can still be read.
             Ok(()) | Err(BackupError::Full) => {}
@@ -209,15 +206,9 @@ impl Worker {
         if snapshot.is_none() && volume.has_data {
             return Err(VolumeError::NoBackup);
         }
-        let order = Order {
-            action: Action::Attach,
-            volume,
-            holder,
-            mark: newest_link(&volume.catalog).mark,
-            ancestor: None,
-            snapshot,
-        };
-        self.transfer(order, disk_bytes).run(&repository.objects).await?;
+        let mark = newest_link(&volume.catalog).mark;
+        let order = Order { action: Action::Attach, mark, ancestor: None, snapshot };
+        transfer.run(order, &repository.objects).await?;
         failpoint::reach(&["volume.attach.mounted"]);
         Ok(())
     }
@@ -225,19 +216,18 @@ impl Worker {
     async fn back_up(
         &self,
         work: Work,
-        (volume, holder): (&Volume, &VolumeHolder),
+        transfer: Transfer<'_>,
         repository: &mut Repository,
-        disk_bytes: u64,
     ) -> Result<(), VolumeError> {
+        let Transfer { volume, holder, .. } = transfer;
         let (at, began, mark) = (self.records.0.now(), Instant::now(), B64::from(random::<8>()?));
         let action = if work == Work::Close { Action::LastBackup } else { Action::Backup };
         // A mounted disk need not have the mark of a backup that is older than the mount: that may be another target's.
         let is_known = holder.mounted_at <= volume.catalog.backups.last().map(|backup| backup.at);
         let ancestor = is_known.then(|| newest_link(&volume.catalog).mark);
-        let order =
-            Order { action, volume, holder, mark, ancestor, snapshot: repository.begin_backup().await? };
+        let order = Order { action, mark, ancestor, snapshot: repository.begin_backup().await? };
         let made = async {
-            let (done, sent) = self.transfer(order, disk_bytes).run(&repository.objects).await?;
+            let (done, sent) = transfer.run(order, &repository.objects).await?;
             failpoint::reach(&["volume.backup.sent"]);
             let (seconds, lease, path) = (began.elapsed().as_secs() + 1, holder.lease, holder.path.clone());
             let backup = VolumeBackup {

@@ -1,8 +1,7 @@
 #!/bin/bash
-# Runs as root in a workload's machine: agent.sh install REVISION BYTES [CONTAINER] | job | prepare
+# The agent of a workload's machine: install REVISION BYTES [CONTAINER] | job | prepare
 #
-# `install` runs from `bash -c`, with a bundle of BYTES on stdin. It has systemd run `job` now and at each boot. The machine ends
-# with CONTAINER.
+# `install` has a bundle of BYTES on stdin. It has systemd run `job` now and at each boot. The machine ends with CONTAINER.
 # docs/design/workloads.md describes bundles.
 set -euo pipefail
 export LC_ALL=C HOME=/root DOCKER_CONFIG=/var/lib/sublet/bundle/docker
@@ -16,7 +15,7 @@ receive() {
   rm -rf incoming
   mkdir incoming
   if ! copied=$({ dd bs=64k 2>&3 | { tar -xpf - --numeric-owner -C incoming && cat >/dev/null; }; } 3>&1); then return 1; fi
-  [[ $copied == *$'\n'"$1 bytes"* ]] || { echo "the bundle has arrived only in part" >&2 && return 1; }
+  [[ $copied == *$'\n'"$1 bytes"* ]] || fail "the bundle has arrived only in part"
 }
 
 install() {
@@ -26,8 +25,8 @@ install() {
   exec 9>/run/sublet-delivery && flock 9
   if [[ -e revision && $(<revision) == "$1" ]]; then return 0; fi
   receive "$2"
-  printf %s "$BASH_EXECUTION_STRING" >agent.new
-  mv agent.new agent.sh
+  # The unit needs it after a boot too.
+  write_file agent.sh <"$AGENT"
   if [[ -e /etc/systemd/system/$UNIT ]]; then systemctl stop $UNIT 2>/dev/null || true; fi
   rm -rf bundle revision exit log $STATE /run/sublet-containers /run/sublet-unsaved
   mv incoming bundle
@@ -77,11 +76,7 @@ synchronise() {
 
 prepare() {
   [[ ! -e bundle/prepared ]] || return 0
-  if [[ -d bundle/certs.d ]]; then mkdir -p /etc/docker && cp -r bundle/certs.d /etc/docker/; fi
-  if [[ -e bundle/images.tar ]]; then
-    docker load --quiet --input bundle/images.tar
-    rm bundle/images.tar
-  fi
+  load_images ''
   # It starts some thirty processes, which takes seconds under emulation.
   if [[ -d bundle/files || -s sent ]]; then
     synchronise "$PWD/bundle/files" $LIVE "$PWD/sent" "$PWD/conflicts/$(date +%F-%H%M%S)"
@@ -130,5 +125,3 @@ job() {
     watch "$container" || echo failed >$STATE
   fi
 }
-
-"$@"

@@ -40,15 +40,7 @@ impl Bundles {
         self.with_upload(file, |upload| File::open(upload)?.sync_all())
     }
 
-    /// Makes a synced upload the bundle of `revision`.
-    pub(super) fn take(&self, file: &str, revision: B256) -> Result<(), WorkloadError> {
-        self.with_upload(file, |upload| {
-            fs::rename(upload, self.path(revision))?;
-            File::open(&self.kept)?.sync_all()
-        })
-    }
-
-    /// Makes an upload a file of another service, in the same home.
+    /// Moves an upload durably to a path in the same home.
     pub(crate) fn move_to(&self, file: &str, path: &Path) -> Result<(), sublet_core::EngineError> {
         self.sync(file)?;
         Ok(self.with_upload(file, |upload| {
@@ -72,7 +64,7 @@ impl Bundles {
             }
             work(&upload)
         };
-        checked().map_err(|error| WorkloadError::Bundle { file: file.to_owned(), why: error.to_string() })
+        checked().map_err(|error| WorkloadError::Bundle { file: file.to_owned(), error })
     }
 
     /// Deletes the bundles of all other revisions.
@@ -100,15 +92,16 @@ mod tests {
         let home = Home::new(dir.path());
         let (bundles, used, unused) = (Bundles::of(&home), B256::repeat_byte(1), B256::repeat_byte(2));
         fs::create_dir_all(home.workloads().join("upload-folder")).unwrap();
+        let take = |file: &str, revision| bundles.move_to(file, &bundles.path(revision));
         fs::write(home.wallet_key(), "secret").unwrap();
         std::os::unix::fs::symlink(home.wallet_key(), home.workloads().join("upload-link")).unwrap();
         for file in ["../wallet.key", "upload-folder/../../wallet.key", "upload-link", "upload-none", ""] {
-            bundles.take(file, used).unwrap_err();
+            take(file, used).unwrap_err();
         }
         for file in ["upload-1", "upload-2", "upload-3"] {
             fs::write(home.workloads().join(file), file).unwrap();
         }
-        bundles.take("upload-1", used).and(bundles.take("upload-2", unused)).unwrap();
+        take("upload-1", used).and(take("upload-2", unused)).unwrap();
         bundles.retain([used].into_iter());
         assert_eq!(fs::read_to_string(bundles.path(used)).unwrap(), "upload-1");
         assert!(!bundles.path(unused).exists() && home.workloads().join("upload-3").exists());

@@ -1,5 +1,7 @@
 //! [`WorkloadError`].
 
+use std::io;
+
 use sublet_core::error::{Kind, ServiceError};
 
 /// Why a workload cannot be applied or found.
@@ -24,9 +26,9 @@ pub(super) enum WorkloadError {
     #[error("this replaces the machine of {name} and deletes its disk: set replace_machine to allow it")]
     LosesDisk { name: String },
     #[error(
-        "cannot take the bundle {file:?}: {why}; write it as upload-NAME into the home's folder `workloads`"
+        "cannot take the bundle {file:?}: {error}; write it as upload-NAME into the home's folder `workloads`"
     )]
-    Bundle { file: String, why: String },
+    Bundle { file: String, error: io::Error },
 }
 
 impl ServiceError for WorkloadError {

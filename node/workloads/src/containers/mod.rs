@@ -8,18 +8,22 @@ mod error;
 mod publish;
 mod reconcile;
 pub(super) mod report;
-mod reserve;
 pub mod upload;
 
-use std::sync::Arc;
+use std::{future::ready, sync::Arc};
 
 use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_buyer::Buyer;
-use sublet_core::{Core, EngineError, PASS_INTERVAL, random};
+use sublet_core::{
+    Core, EngineError, PASS_INTERVAL,
+    ledger::cost::{price_of_reject, promise_of},
+    random,
+};
 use sublet_infra::{Extras, Template};
 use sublet_market::{
+    Traits,
     ports::{PortChange, PortSet},
     route::check_domain,
 };
@@ -84,12 +88,8 @@ impl Workloads {
 
     /// Reconciles until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut runner = Runner::every(PASS_INTERVAL, &stop).draining(&self.jobs);
-        while runner.next().await {
-            if let Err(error) = self.pass(&stop) {
-                tracing::warn!(%error, "a pass over the workloads failed; the next one tries again");
-            }
-        }
+        let runner = Runner::every(PASS_INTERVAL, &stop).draining(&self.jobs);
+        runner.run("the workloads", || ready(self.pass(&stop))).await;
     }
 
     fn pass(self: &Arc<Self>, stop: &CancellationToken) -> Result<(), EngineError> {
@@ -116,7 +116,7 @@ impl Workloads {
         let before = self.core.store.get::<Workload>(name.as_bytes())?;
         self.check(&new, before.as_ref())?;
         let revision = B256::from(random::<32>()?);
-        self.bundles.take(&new.bundle, revision)?;
+        self.bundles.move_to(&new.bundle, &self.bundles.path(revision))?;
         let observed =
             before.as_ref().map_or_else(WorkloadObservation::default, |before| WorkloadObservation {
                 phase: WorkloadPhase::Starting,
@@ -174,6 +174,14 @@ impl Workloads {
             Some(_) => WorkloadError::LosesDisk { name },
         }
         .into())
+    }
+
+    /// What a budget holds back for a machine with these traits and this top rate, in base units: the price of a reject, and the
+    /// deposit for validators.
+    #[must_use]
+    pub fn reserve(&self, traits: &Traits, rate: u64) -> u128 {
+        let deposit = promise_of(traits).map_or(0, |promise| promise.pay(rate));
+        price_of_reject(rate, self.core.chain.params()).saturating_add(deposit)
     }
 
     /// The workloads that have not ended, by name.

@@ -3,8 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_base::ssh;
-use sublet_core::{EngineError, incidents::CONTAINER_EXITED};
+use sublet_core::{EngineError, guest::agent::Agent, incidents::CONTAINER_EXITED};
 use sublet_runtime::JobEnd;
 use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio::time::Instant;
@@ -12,11 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Workloads,
-    report::{self, Job, Report},
+    report::{self, Job, REPORTER, Report},
 };
 use crate::deployments::{MachineState, Status};
 
-const AGENT: &str = include_str!("agent.sh");
+const AGENT: Agent =
+    Agent { name: "containers", script: concat!(include_str!("agent.sh"), include_str!("bundle.sh")) };
 /// Between two steps of a workload that is starting. Each is a login.
 const STARTING_PAUSE: Duration = Duration::from_secs(2);
 /// Logins take at most a fraction of a slow machine's time: the pause is this many times the last step, unless that was a delivery.
@@ -93,7 +93,7 @@ impl Workloads {
                 return self.deliver(workload, lease, seen).await;
             }
         }
-        let report = Report::parse(&self.buyer.run_script(lease, report::SCRIPT).await?);
+        let report = Report::parse(&self.buyer.run_script(lease, &REPORTER.call(&[], &["report"])).await?);
         if report.revision != Some(workload.revision) {
             return self.deliver(workload, lease, seen).await;
         }
@@ -137,9 +137,8 @@ impl Workloads {
             return Ok(Step::Observed);
         };
         let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
-        let install =
-            ["bash", "-c", AGENT, "agent.sh", "install", &workload.revision.to_string(), &bytes, container];
-        if let Err(error) = self.buyer.guest(lease)?.upload(&ssh::shell_words(&install), &bundle).await {
+        let install = ["install", &workload.revision.to_string(), &bytes, container];
+        if let Err(error) = AGENT.upload(&self.buyer.guest(lease)?, &install, &bundle).await {
             let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
             (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
         }

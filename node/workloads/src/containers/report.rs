@@ -1,11 +1,11 @@
 //! What a machine reports of its workload, and which problem that shows. The provider can forge all of it.
 
 use alloy_primitives::B256;
+use sublet_core::guest::agent::{Agent, replies};
 use sublet_infra::container::PULL_LIMIT;
 use sublet_market::{amount::format_mib, text::clean};
 
-/// Runs in the machine.
-pub(super) const SCRIPT: &str = include_str!("report.sh");
+pub(super) const REPORTER: Agent = Agent { name: "report", script: include_str!("report.sh") };
 /// A container that Docker has restarted this often, and is restarting again, is in a crash loop.
 const CRASH_LOOP_RESTARTS: u32 = 3;
 /// So much outside empty volumes is data, not temporary files. A new PostgreSQL database has 38 MiB.
@@ -49,7 +49,7 @@ pub(super) enum Job {
     },
 }
 
-/// The answer to [`SCRIPT`].
+/// The answer of [`REPORTER`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Report {
     /// The bundle that the machine has.
@@ -66,23 +66,15 @@ pub(super) struct Report {
 impl Report {
     /// Ignores lines that make no sense.
     pub(super) fn parse(output: &str) -> Self {
-        let mut report = Self::default();
-        for (kind, rest) in output.lines().filter_map(|line| line.split_once(' ')) {
-            match kind {
-                "revision" => report.revision = rest.parse().ok(),
-                "has_run" => report.has_run = rest == "true",
-                "state" => report.job = job(rest),
-                "container" => {
-                    report.container_problem = report.container_problem.or_else(|| container_problem(rest));
-                }
-                "unsaved" => report.warning = report.warning.or_else(|| unsaved_data(rest)),
-                "log" => report.log.extend(
-                    rest.split_once(':').and_then(|(number, line)| Some((number.parse().ok()?, clean(line)))),
-                ),
-                _ => {}
-            }
+        let first = |key| replies(output, key).next().unwrap_or_default();
+        Self {
+            revision: first("revision").parse().ok(),
+            job: job(first("state")),
+            has_run: first("has_run") == "true",
+            log: replies(output, "log").filter_map(log_line).collect(),
+            warning: replies(output, "unsaved").find_map(unsaved_data),
+            container_problem: replies(output, "container").find_map(container_problem),
         }
-        report
     }
 
     /// What is wrong, with the remedy.
@@ -119,6 +111,11 @@ pub(crate) fn known_cause(output: &str) -> Option<&'static str> {
     let output = output.to_lowercase();
     let found = CAUSES.iter().find(|(phrases, _)| phrases.iter().any(|phrase| output.contains(phrase)));
     found.map(|(_, cause)| *cause)
+}
+
+fn log_line(line: &str) -> Option<(u64, String)> {
+    let (number, text) = line.split_once(':')?;
+    Some((number.parse().ok()?, clean(text)))
 }
 
 fn job(state: &str) -> Job {

@@ -34,8 +34,7 @@ impl Upload {
                 fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&upload.path)?;
             file.write_all(&archive(files)?)
         };
-        write()
-            .map_err(|error| WorkloadError::Bundle { file: upload.name.clone(), why: error.to_string() })?;
+        write().map_err(|error| WorkloadError::Bundle { file: upload.name.clone(), error })?;
         Ok(upload)
     }
 

@@ -1,27 +1,19 @@
 #!/bin/sh
-# Keeps a function's server running in one machine, in the current folder. It needs no more than BusyBox.
-#
-# The node writes `start`, which becomes the server, and may write `bundle.tar`.
+# The agent that keeps a function's server running in one machine. It needs no more than BusyBox.
 set -u
-readonly LOG_BYTES=16777216 STOP_SECONDS=5
+# The image `tiny` has its disk at /data.
+readonly ROOT=/data/sublet-function LOG_BYTES=16777216 STOP_SECONDS=5
 read -r boot </proc/sys/kernel/random/boot_id
 
-# prepare IMAGE, which may be empty
-prepare() {
-  rm -rf bundle && mkdir -p bundle/files || return
-  if [ -e bundle.tar ]; then tar -xf bundle.tar -C bundle && rm bundle.tar && chmod -R a+rX bundle/files || return; fi
-  if [ -d bundle/certs.d ]; then mkdir -p /etc/docker && cp -r bundle/certs.d /etc/docker/; fi
-  if [ -e bundle/images.tar ]; then
-    docker load --quiet --input bundle/images.tar && rm bundle/images.tar
-  elif [ -n "$1" ]; then
-    docker --config bundle/docker pull --quiet -- "$1"
-  fi
-}
+enter() { mkdir -p $ROOT && cd $ROOT || exit; }
 
-# supervise IMAGE
+# Takes the bundle for the next `install` from standard input.
+receive() { enter && cat >bundle.tar; }
+
+# supervise IMAGE, which may be empty
 supervise() {
   echo $$ >"pid.$boot"
-  prepare "$1" || { echo unfit >state && return; }
+  { unpack_bundle bundle.tar && load_images "$1"; } || { echo unfit >state && return; }
   while sleep 10; do
     [ "$(stat -c %s log)" -lt $LOG_BYTES ] || { tail -n 100 log >log.old && cat log.old >log; }
   done &
@@ -45,19 +37,20 @@ stop() {
   rm -f pid.* revision.* state log
 }
 
-# install REVISION IMAGE
+# install REVISION IMAGE, with the script that becomes the server as $START
 install() {
+  enter
+  printf %s "${START:?}" >start || exit
   stop >/dev/null 2>&1
-  setsid sh agent.sh supervise "$2" </dev/null >>log 2>&1 &
+  detach supervise "$2" >>log 2>&1
   echo "$1" >"revision.$boot"
 }
 
 # The revision of this boot, the state, and the end of the log. The node takes 16 KiB at most.
 report() {
-  read -r revision <"revision.$boot" || return 0
+  cd $ROOT && read -r revision <"revision.$boot" || return 0
   read -r progress <state || progress=preparing
-  printf '%s\n' "$revision" "$progress"
-  tail -c 12000 log
+  reply revision "$revision"
+  reply state "$progress"
+  tail -c 12000 log || true
 }
-
-"$@"

@@ -3,9 +3,12 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_base::ssh::{quoted, shell_words};
+use sublet_base::ssh::shell_words;
 use sublet_buyer::Buyer;
-use sublet_core::EngineError;
+use sublet_core::{
+    EngineError,
+    guest::agent::{Agent, replies},
+};
 use sublet_market::{amount::format_duration, text::clean};
 use sublet_store::{Function, FunctionSettings};
 use tokio::{
@@ -15,8 +18,11 @@ use tokio::{
 
 use crate::containers::report::known_cause;
 
-const AGENT: &str = include_str!("agent.sh");
-/// The image `tiny` has its disk at /data.
+const AGENT: Agent = Agent {
+    name: "functions",
+    script: concat!(include_str!("agent.sh"), include_str!("../containers/bundle.sh")),
+};
+/// The agent's folder in a machine.
 const ROOT: &str = "/data/sublet-function";
 /// Asks about the server as a whole (RFC 9110, section 9.3.7), so that it matches none of the function's paths.
 const PROBE: &[u8] = b"OPTIONS * HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
@@ -32,6 +38,19 @@ pub(super) struct Failure {
     /// It has no words of the log, which may hold secrets.
     pub(super) why: String,
     pub(super) log: Vec<String>,
+}
+
+/// Why it is no use to wait for a server.
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    #[error("{}", cause.unwrap_or("its image or files could not be installed"))]
+    Unfit { cause: Option<&'static str> },
+    #[error("its server keeps exiting with code 0: it must stay in the foreground")]
+    Detaches,
+    #[error("its server keeps being killed: give it more with --memory")]
+    Killed,
+    #[error("its server keeps exiting with code {code}")]
+    Exits { code: u8 },
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -56,12 +75,9 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) async fn of(buyer: &Buyer, lease: B256) -> Result<Self, EngineError> {
-        let output = buyer
-            .run_script(lease, &format!("cd {ROOT} 2>/dev/null && sh agent.sh report 2>/dev/null; true"))
-            .await?;
-        let mut lines = output.lines();
-        let revision = lines.next().and_then(|line| line.parse().ok());
-        let state = match lines.next().unwrap_or_default().split(' ').collect::<Vec<_>>()[..] {
+        let output = buyer.run_script(lease, &AGENT.call(&[], &["report"])).await?;
+        let first = |key| replies(&output, key).next().unwrap_or_default();
+        let state = match first("state").split(' ').collect::<Vec<_>>()[..] {
             ["unfit"] => State::Unfit,
             ["started"] => State::Started { exits: 0, code: 0 },
             ["exited", code, exits] => {
@@ -69,25 +85,24 @@ impl Report {
             }
             _ => State::Preparing,
         };
-        Ok(Self { revision, state, log: lines.map(clean).collect() })
+        // The log follows the two replies.
+        Ok(Self {
+            revision: first("revision").parse().ok(),
+            state,
+            log: output.lines().skip(2).map(clean).collect(),
+        })
     }
 
-    /// Why it is no use to wait. `earlier` exits do not count.
-    fn fault(&self, earlier: u32) -> Option<String> {
+    /// `earlier` exits do not count.
+    fn check(&self, earlier: u32) -> Result<(), Fault> {
         match self.state {
-            State::Unfit => Some(
-                known_cause(&self.log.join("\n"))
-                    .unwrap_or("its image or files could not be installed")
-                    .to_owned(),
-            ),
-            State::Started { exits, code } if exits.saturating_sub(earlier) >= MAX_EXITS => {
-                Some(match code {
-                    0 => "its server keeps exiting with code 0: it must stay in the foreground".to_owned(),
-                    137 => "its server keeps being killed: give it more with --memory".to_owned(),
-                    code => format!("its server keeps exiting with code {code}"),
-                })
-            }
-            _ => None,
+            State::Unfit => Err(Fault::Unfit { cause: known_cause(&self.log.join("\n")) }),
+            State::Started { exits, code } if exits.saturating_sub(earlier) >= MAX_EXITS => Err(match code {
+                0 => Fault::Detaches,
+                137 => Fault::Killed,
+                code => Fault::Exits { code },
+            }),
+            _ => Ok(()),
         }
     }
 }
@@ -109,14 +124,14 @@ impl Server {
         let mut last = Failure { why: "its machine does not answer".to_owned(), log: Vec::new() };
         let why = match timeout(Duration::from_secs(limit.into()), self.watch(&mut last)).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(why)) => why,
+            Ok(Err(fault)) => fault.to_string(),
             Err(_) => format!("after {}, {}", format_duration(limit.into()), last.why),
         };
         Err(Failure { why, log: last.log })
     }
 
     /// Keeps in `last` what it waits for.
-    async fn watch(&self, last: &mut Failure) -> Result<(), String> {
+    async fn watch(&self, last: &mut Failure) -> Result<(), Fault> {
         let (mut is_installed, mut login_at, mut earlier) =
             (self.was_ready, Instant::now(), (!self.was_ready).then_some(0));
         while !(is_installed && self.answers().await) {
@@ -138,9 +153,9 @@ impl Server {
                                 self.port
                             );
                         }
-                        let fault = report.fault(earlier.unwrap_or(0));
+                        let checked = report.check(earlier.unwrap_or(0));
                         (is_installed, last.log) = (true, report.log);
-                        fault.map_or(Ok(()), Err)?;
+                        checked?;
                     }
                     Ok(_) => {
                         "its image or files are still being installed: raise --start-timeout"
@@ -160,22 +175,14 @@ impl Server {
     }
 
     async fn install(&self) -> Result<(), EngineError> {
-        let (Function { settings, revision, .. }, enter) =
-            (&self.function, format!("mkdir -p {ROOT} && cd {ROOT}"));
+        let Function { settings, revision, .. } = &self.function;
+        let guest = self.buyer.guest(self.lease)?;
         if let Some(bundle) = &self.bundle {
-            self.buyer
-                .guest(self.lease)?
-                .upload(&shell_words(&["sh", "-c", &format!("{enter} && cat >bundle.tar")]), bundle)
-                .await?;
+            AGENT.upload(&guest, &["receive"], bundle).await?;
         }
-        let has_gpus = self.buyer.purchase_of(self.lease)?.spec.unit.gpus > 0;
-        let [agent, start, image] =
-            [AGENT, &start_script(settings, has_gpus), settings.image.as_deref().unwrap_or_default()]
-                .map(quoted);
-        let script = format!(
-            "{enter} && rm -f agent.sh && printf %s {agent} >agent.sh && printf %s {start} >start && sh agent.sh install {revision} {image}"
-        );
-        self.buyer.run_script(self.lease, &script).await.map(drop)
+        let start = start_script(settings, self.buyer.purchase_of(self.lease)?.spec.unit.gpus > 0);
+        let words = ["install", &revision.to_string(), settings.image.as_deref().unwrap_or_default()];
+        guest.run(&AGENT.call(&[("START", &start)], &words)).await.map(drop)
     }
 
     /// QEMU and Docker accept a connection before anything listens behind them, so only an answer counts. Its status does not.

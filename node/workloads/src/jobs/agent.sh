@@ -1,22 +1,62 @@
 #!/bin/sh
-# Runs a job's tasks in one machine, in the current folder. It needs no more than BusyBox.
-# docs/design/workloads.md describes the protocol. It is sent without its indentation and its lines of comments.
+# The agent that runs a job's tasks in one machine. It needs no more than BusyBox. docs/design/workloads.md describes the protocol.
+# A process takes milliseconds under emulation, so few are started for each task.
 set -u
-root=$PWD
-readonly LOG_BYTES=32768 BLOCK=1048576 CGROUPS=/sys/fs/cgroup
+readonly LOG_BYTES=32768 BLOCK=1048576 CGROUPS=/sys/fs/cgroup SHARED=bundle/files
 # With fewer free blocks the disk counts as full. A home of more KiB is not copied for each task.
 readonly MIN_BLOCKS=1024 MAX_HOME=4096
-
-# Copies exactly $1 bytes. `head` may read beyond them.
-take() {
-  [ "$1" -lt $BLOCK ] || dd bs=$BLOCK count=$(($1 / BLOCK)) iflag=fullblock
-  [ $(($1 % BLOCK)) = 0 ] || dd bs=$(($1 % BLOCK)) count=1 iflag=fullblock
-}
 
 # Reads a line into $word. Backslashes and line ends in it are octal escapes.
 read_word() {
   IFS= read -r word || return
   case $word in *\\*) word=$(printf '%b.' "$word") && word=${word%.} ;; esac
+}
+
+# Becomes the task's program. Its words are never evaluated.
+launch() {
+  cd "$1" || exit
+  unset JOB_KIND JOB_TIMEOUT JOB_MAX_BYTES
+  set --
+  while read_word; do set -- "$@" "$word"; done <words
+  cd work || exit
+  [ -z "$1" ] || exec >"$1"
+  shift
+  exec "$@"
+}
+
+# Makes the shared files read-only. A second mount of them shows that this namespace has it done.
+protect() {
+  # shellcheck disable=SC3013 # All shells have it.
+  [ protected -ef $SHARED ] ||
+    { mount -o bind $SHARED $SHARED && mount -o remount,bind,ro $SHARED $SHARED && mount -o bind $SHARED protected; }
+}
+
+# Process 1 of a task. Its end ends all the others, and it stays because the kernel would shield the program from signals.
+confine() {
+  protect || return
+  if [ -e large_home ]; then cp -a own "$1"; else cp -aH own /root "$1" && mount -o bind "$1/root" /root; fi || return
+  for path in /tmp /var/tmp; do [ ! -d $path ] || mount -o bind "$1/own$path" $path || return; done
+  [ ! -d /dev/shm ] || mount -t tmpfs shm /dev/shm || return
+  setsid sh "$AGENT" launch "$1" || return
+}
+
+# isolate FOLDER [setsid]
+isolate() { exec ${2:+"$2"} unshare -m -p -i -f --mount-proc sh "$AGENT" confine "$1"; }
+
+# Leads a task's process group, in which the timer is ended with the task.
+lead() {
+  if [ "$JOB_TIMEOUT" != 0 ]; then ( (sleep "$JOB_TIMEOUT" && touch "$1/timeout" && kill -KILL 0) &); fi
+  [ ! -e isolates ] || isolate "$1"
+  launch "$1"
+}
+
+# These verbs start for each task, so their shells do not parse the rest.
+case $1 in launch | confine | lead) "$@"; exit ;; esac
+
+# Copies exactly $1 bytes. `head` may read beyond them.
+take() {
+  [ "$1" -lt $BLOCK ] || dd bs=$BLOCK count=$(($1 / BLOCK)) iflag=fullblock
+  [ $(($1 % BLOCK)) = 0 ] || dd bs=$(($1 % BLOCK)) count=1 iflag=fullblock
 }
 
 # put SHA256-BYTES
@@ -27,20 +67,11 @@ put() {
 
 # unpack BLOB IMAGE, either of which may be `-`
 unpack() {
-  rm -rf bundle && mkdir -p bundle/files || return
-  if [ "$1" != - ]; then
-    [ -e "blobs/$1" ] || { echo "no space left for the shared files and the image" && return 1; }
-    tar -xf "blobs/$1" -C bundle && rm "blobs/$1" && chmod -R a+rX bundle/files || return
-  fi
-  if [ -d bundle/certs.d ]; then mkdir -p /etc/docker && cp -r bundle/certs.d /etc/docker/; fi
-  if [ -e bundle/images.tar ]; then
-    docker load --quiet --input bundle/images.tar && rm bundle/images.tar
-  elif [ "$2" != - ]; then
-    docker --config bundle/docker pull --quiet -- "$2"
-  fi
+  [ "$1" = - ] || [ -e "blobs/$1" ] || { echo "no space left for the shared files and the image" && return 1; }
+  unpack_bundle "blobs/$1" && load_images "${2#-}"
 }
 
-digest() { tar -cf - bundle/files | sha256sum; }
+digest() { tar -cf - $SHARED | sha256sum; }
 
 # Shared files that cannot be protected are compared after each task.
 seal() { [ "$JOB_KIND" = container ] || [ -e isolates ] || digest >sealed; }
@@ -48,9 +79,10 @@ seal() { [ "$JOB_KIND" = container ] || [ -e isolates ] || digest >sealed; }
 prepare() {
   echo $$ >preparing
   if unpack "$@" </dev/null >log 2>&1 && seal && sync && touch prepared; then
-    echo ready
+    [ ! -e isolates ] || protect
+    reply ready
   else
-    printf 'unfit %s\n' "$(tail -c 500 log | tr '\n' ' ')"
+    reply unfit "$(tail -c 500 log | tr '\n' ' ')"
   fi >&3
   rm preparing
 }
@@ -91,26 +123,30 @@ send() {
 start_workers() {
   read -r boot </proc/sys/kernel/random/boot_id
   [ ! -e "boot.$boot" ] || return 0
-  rm -rf tasks queue blobs wake preparing && mkdir tasks queue blobs && mkfifo wake || exit
+  rm -rf tasks queue blobs own wake preparing && mkdir -p tasks queue blobs protected && mkfifo wake || exit
+  # Each isolated task gets a copy.
+  mkdir -m 1777 own own/tmp own/var own/var/tmp || exit
   if [ "$JOB_KIND" = program ]; then
     [ -n "$(ls $CGROUPS)" ] || mount -t cgroup2 cgroup2 $CGROUPS
     [ ! -e $CGROUPS/cgroup.procs ] || echo +memory >$CGROUPS/cgroup.subtree_control
   fi 2>/dev/null
-  if [ "$1" != 1 ]; then setsid sh agent.sh watch_disk </dev/null >/dev/null 2>&1 & fi
+  if [ "$1" != 1 ]; then detach watch_disk >/dev/null 2>&1; fi
   exec 4<>wake
-  for _ in $(seq "$1"); do setsid sh agent.sh work "$1" <&4 4<&- >/dev/null 2>&1 & done
+  for _ in $(seq "$1"); do setsid sh "$AGENT" work "$1" <&4 4<&- >/dev/null 2>&1 & done
   : >"boot.$boot"
 }
 
 # Finds out whether this image can give a task its own namespaces.
 probe() {
   [ "$(du -sk /root | cut -f1)" -le $MAX_HOME ] || touch large_home
-  rm -rf trial && mkdir -p trial bundle/files && (isolate trial true) && touch isolates
+  rm -rf trial && mkdir -p trial/work $SHARED && printf '\ntrue\n' >trial/words && (isolate trial) && touch isolates
 }
 
-# session SLOTS KIND TIMEOUT MAX_BYTES
+# session SLOTS KIND TIMEOUT MAX_BYTES FOLDER
 session() {
   export JOB_KIND="$2" JOB_TIMEOUT="$3" JOB_MAX_BYTES="$4"
+  # shellcheck disable=SC2174 # Only the folder itself is private.
+  mkdir -p -m 700 "$5" && cd "$5" || exit
   start_workers "$1"
   # An earlier session may not have noticed its end. It gets no more events, and takes no more orders.
   rm -f events part.* && mkfifo events && echo $$ >session || exit
@@ -121,6 +157,7 @@ session() {
   while sleep 10 >&- 3>&- && kill -0 $$; do echo alive; done >&3 &
   trap 'kill $!' EXIT
   while [ ! -e prepared ] && read -r pid <preparing && kill -0 "$pid"; do sleep 1; done
+  [ ! -e prepared ] || [ ! -e isolates ] || protect >/dev/null
   for path in blobs/*; do [ ! -e "$path" ] || echo "blob ${path#*/}"; done >&3
   for path in tasks/*; do
     if [ -e "queue/${path#*/}" ] || [ -e "$path/taken" ]; then echo "has ${path#*/}"; else rm -rf "$path"; fi
@@ -136,49 +173,6 @@ session() {
       drop) drop "$a" ;;
     esac
   done
-}
-
-# isolate FOLDER COMMAND...
-isolate() { exec unshare -m -p -i -f --mount-proc sh agent.sh confine "$@"; }
-
-# Process 1 of a task. Its end ends all the others, and it stays because the kernel would shield the program from signals.
-confine() {
-  own=$1/own files=bundle/files
-  shift
-  mkdir -m 1777 "$own" "$own/tmp" "$own/var" "$own/var/tmp" || return
-  mount -o bind $files $files && mount -o remount,bind,ro $files $files || return
-  [ -e large_home ] || { cp -a /root/. "$own/root" && mount -o bind "$own/root" /root; } || return
-  for path in /tmp /var/tmp; do [ ! -d $path ] || mount -o bind "$own$path" $path || return; done
-  [ ! -d /dev/shm ] || mount -t tmpfs shm /dev/shm || return
-  setsid "$@" || return
-}
-
-# task ATTEMPT [CGROUP]
-task() {
-  dir=tasks/$1
-  echo $$ >"$dir/pid" || exit
-  if [ "$JOB_TIMEOUT" != 0 ]; then ( (sleep "$JOB_TIMEOUT" && touch "$dir/timeout" && kill -KILL 0) &); fi
-  if [ "$JOB_KIND" = program ]; then
-    # The kernel ends a task before the agent.
-    echo 500 >/proc/self/oom_score_adj
-    [ -z "${2-}" ] || echo 0 >"$2/cgroup.procs"
-    [ ! -e isolates ] || isolate "$dir" sh agent.sh launch "$dir"
-    export TMPDIR="$root/$dir/own"
-    mkdir -m 1777 "$TMPDIR"
-  fi
-  launch "$dir"
-}
-
-# Becomes the task's program. Its words are never evaluated.
-launch() {
-  cd "$1" || exit
-  unset JOB_KIND JOB_TIMEOUT JOB_MAX_BYTES
-  set --
-  while read_word; do set -- "$@" "$word"; done <words
-  cd work || exit
-  [ -z "$1" ] || exec >"$1"
-  shift
-  exec "$@"
 }
 
 # A full disk fails the task that uses most of it. The others may have lost a write, so they are to run again.
@@ -213,11 +207,29 @@ is_victim() {
     [ -n "$(docker events --since 1 --until $(($(date +%s) + 1)) -f "container=task-$attempt" -f event=oom)" ]
 }
 
+# Becomes the task in the folder $1, in a subshell.
+start_task() {
+  # $$ is the worker.
+  for self in /proc/self/task/*; do echo "${self##*/}" >"$1/pid" || exit; done
+  if [ "$JOB_KIND" = program ]; then
+    # The kernel ends a task before the agent.
+    echo 500 >/proc/self/oom_score_adj
+    [ -z "$cgroup" ] || echo 0 >"$cgroup/cgroup.procs"
+    if [ ! -e isolates ]; then
+      export TMPDIR="$root/$1/own"
+      mkdir -m 1777 "$TMPDIR"
+    elif [ "$JOB_TIMEOUT" = 0 ]; then
+      isolate "$1" setsid
+    fi
+  fi
+  exec setsid sh "$AGENT" lead "$1"
+}
+
 # Runs the task $attempt, ends what it has left, and notes what its exit code, $status, does not tell.
 supervise() {
   count_kills
   before=$kills
-  setsid sh agent.sh task "$attempt" "$cgroup" >"tasks/$attempt/printed" 2>&1
+  (start_task "tasks/$attempt") >"tasks/$attempt/printed" 2>&1
   status=$?
   end_task "tasks/$attempt"
   count_kills
@@ -228,20 +240,33 @@ supervise() {
     grep -l "TMPDIR=$root/tasks/$attempt/" /proc/[0-9]*/environ | cut -d/ -f3 | xargs kill -KILL
     [ "$(digest)" = "$(cat sealed)" ] || touch "tasks/$attempt/changed"
   fi
-  rm -rf "tasks/$attempt/own"
+  [ "$JOB_KIND" = container ] || rm -rf "tasks/$attempt/own" "tasks/$attempt/root"
 }
 
-pack() { tail -c $LOG_BYTES printed >log && tar -cf tar log "$@" && bytes=$(stat -c %s tar); }
+# pack FOLDER [out]
+pack() {
+  if [ -s printed ]; then tail -c $LOG_BYTES printed; fi >"$1/log" &&
+    tar -cf tar -C "$1" log ${2:+"$2"} && bytes=$(stat -c %s tar)
+}
+
+# The output is packed where it is, unless the task has removed it or has a `log` of its own beside it.
+pack_output() {
+  if [ -d work/out ] && [ ! -e work/log ] && [ ! -L work/log ]; then
+    pack work out
+  else
+    { mv work/out . || mkdir out; } && pack . out
+  fi
+}
 
 finish() {
   for cause in crowded timeout full memory changed; do [ ! -e $cause ] || status=$cause; done
-  [ "$status" != 0 ] || { { mv work/out . || mkdir out; } && pack out; } || status=full
+  [ "$status" != 0 ] || pack_output || status=full
   [ "$status" != 0 ] || [ "$bytes" -le "$JOB_MAX_BYTES" ] || status=large
   if [ "$status" != 0 ]; then
     rm -rf work out tar
     tries=0
     # The task that has filled the disk may still be cleaning up.
-    until pack; do
+    until pack .; do
       tries=$((tries + 1))
       [ -e words ] && [ $tries -lt 30 ] && true >printed && sleep 1 || return
     done
@@ -261,7 +286,7 @@ claim() {
 
 # Each line of its input stands for one task in the queue.
 work() {
-  slots=$1 kills=0 cgroup=$CGROUPS/sublet-$$
+  root=$PWD slots=$1 kills=0 cgroup=$CGROUPS/sublet-$$
   # In a cgroup the kernel kills all of a task, which could otherwise wait for its dead part.
   { [ "$JOB_KIND" = program ] && [ -e $CGROUPS/cgroup.procs ] && mkdir "$cgroup" &&
     echo 1 >"$cgroup/memory.oom.group" && (echo 0 >"$cgroup/cgroup.procs"); } || cgroup=
@@ -275,5 +300,3 @@ work() {
     [ ! -p events ] || echo "$event" 1<>events
   done
 }
-
-"$@"

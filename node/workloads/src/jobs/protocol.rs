@@ -3,7 +3,7 @@
 use std::fmt;
 
 use alloy_primitives::B256;
-use sublet_base::ssh::shell_words;
+use sublet_core::guest::agent::Agent;
 use sublet_market::text::clean;
 use sublet_store::{Job, JobCommand, JobTask};
 
@@ -12,7 +12,10 @@ use super::{
     error::JobError,
 };
 
-const AGENT: &str = include_str!("agent.sh");
+pub(super) const AGENT: Agent = Agent {
+    name: "jobs",
+    script: concat!(include_str!("agent.sh"), include_str!("../containers/bundle.sh")),
+};
 /// The end of a task's log that is kept.
 pub(super) const LOG_BYTES: u64 = 32 << 10;
 pub(super) const NO_ROOM: &str = "its files do not fit on the machine, which needs a larger --disk";
@@ -117,19 +120,13 @@ pub(super) fn max_archive_bytes(command: &JobCommand) -> u64 {
     (u64::from(command.max_output_mib) << 20) + 2 * LOG_BYTES
 }
 
-/// The login's command, which installs the agent and begins a session.
-pub(super) fn login(command: &JobCommand, slots: u32) -> String {
+/// The verb and the arguments that begin a session with [`AGENT`].
+pub(super) fn login(command: &JobCommand, slots: u32) -> Vec<String> {
     let kind = if command.image.is_some() { "container" } else { "program" };
-    let script = format!(
-        "mkdir -p -m 700 {ROOT} && cd {ROOT} && printf %s \"$0\" >agent.$$ && mv agent.$$ agent.sh && \
-         exec sh agent.sh session {slots} {kind} {} {}",
-        command.timeout,
-        max_archive_bytes(command)
-    );
-    // Dropbear limits the length of a command.
-    let lines = AGENT.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let agent: String = lines.flat_map(|line| [line, "\n"]).collect();
-    shell_words(&["sh", "-c", script.as_str(), agent.as_str()])
+    let max_bytes = max_archive_bytes(command).to_string();
+    ["session", &slots.to_string(), kind, &command.timeout.to_string(), &max_bytes, ROOT]
+        .map(String::from)
+        .into()
 }
 
 fn or_dash(value: Option<impl ToString>) -> String {
@@ -155,18 +152,4 @@ pub(super) fn run_order(
         order.push('\n');
     }
     Ok(order)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_login_is_short_enough_for_dropbear() {
-        /// Its `MAX_CMD_LEN`.
-        const MAX_BYTES: usize = 9_000;
-        let command = JobCommand { timeout: u32::MAX, max_output_mib: u32::MAX, ..JobCommand::default() };
-        let bytes = login(&command, 256).len();
-        assert!(bytes < MAX_BYTES, "{bytes}");
-    }
 }
