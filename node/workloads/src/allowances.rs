@@ -1,18 +1,26 @@
 //! Requests of API tokens with a budget. They reach nothing else of the owner's, and the ledger limits what they cost.
 
-use std::sync::Arc;
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use alloy_primitives::{B256, hex};
 use sublet_buyer::{Buyer, NewBid};
 use sublet_chain::TxReport;
 use sublet_core::{
     EngineError,
+    errands::least_top_up,
     error::{Kind, ServiceError},
     ledger::Allowance,
 };
+use sublet_fleet::{Fleet, Member, Policy, TopUp};
 use sublet_market::Explanation;
 use sublet_network::nets::Nets;
+use sublet_runtime::Runner;
 use sublet_store::{Net, Purchase, TOKEN_LABEL};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// The label with which a bid asks for [`Allowances::renew_while_connected`].
+const RENEW: (&str, &str) = ("sublet/renew", "connected");
+const RENEW_EVERY: Duration = Duration::from_secs(10);
 
 /// Such a machine could keep a deployment from replacing its own of that name.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +40,7 @@ pub struct Allowances {
 }
 
 impl Allowances {
+    /// For the bids of this buyer.
     pub fn new(buyer: Arc<Buyer>, nets: Arc<Nets>) -> Self {
         Self { buyer, nets }
     }
@@ -79,5 +88,55 @@ impl Allowances {
     pub async fn top_up(&self, token: &Allowance, id: B256, seconds: u32) -> Result<TxReport, EngineError> {
         self.buyer.purchase_of(id)?;
         self.buyer.top_up_within(Some(token), id, seconds).await
+    }
+
+    /// Renews a lease with the label `sublet/renew=connected` until the result is dropped, and while `token` yields the budget
+    /// that pays. Hold the result with the token's connection to the machine, so that a client that dies leaves nothing that renews.
+    pub fn renew_while_connected(
+        &self,
+        lease: B256,
+        token: impl Fn() -> Option<Allowance> + Send + Sync + 'static,
+    ) -> Option<DropGuard> {
+        self.buyer.purchase_of(lease).ok()?.policy.labels.get(RENEW.0).filter(|value| *value == RENEW.1)?;
+        let buyer = Arc::clone(&self.buyer);
+        let stop = CancellationToken::new();
+        let guard = stop.clone().drop_guard();
+        tokio::spawn(async move {
+            let pass = || async {
+                let Some(token) = token() else { return Ok(()) };
+                Fleet::new(&buyer, &mut TokenPolicy { token, now: buyer.core().now() })
+                    .renew(lease, false)
+                    .await
+            };
+            Runner::every(RENEW_EVERY, &stop).run("a connected token's lease", pass).await;
+        });
+        Some(guard)
+    }
+}
+
+/// Renews machines that their client rents and closes, as a Dask cluster does.
+struct TokenPolicy {
+    token: Allowance,
+    now: u64,
+}
+
+impl Policy for TokenPolicy {
+    type Need = Infallible;
+
+    async fn bid(&mut self, need: Infallible) -> Result<Option<NewBid>, EngineError> {
+        match need {}
+    }
+
+    /// Half of the prepaid time when half is left.
+    fn top_up(&mut self, member: &Member, _: bool) -> Result<Option<TopUp>, EngineError> {
+        let half = member.purchase.bid.order.duration / 2;
+        let is_due = member.is_open()
+            && member.granted_until().is_some_and(|until| until <= self.now + u64::from(half));
+        let wanted = half.max(least_top_up(&member.purchase));
+        Ok(is_due.then_some(TopUp { wanted, minimum: wanted, ahead: half }))
+    }
+
+    fn token(&self) -> Result<Option<Allowance>, EngineError> {
+        Ok(Some(self.token.clone()))
     }
 }

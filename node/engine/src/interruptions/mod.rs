@@ -13,7 +13,7 @@ use sublet_market::{
     interruptible::Stage,
 };
 use sublet_mobility::migration::evacuate::Evacuation;
-use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_runtime::{JobEnd, Jobs, Reconciler, Runner};
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -36,19 +36,13 @@ struct Noticed {
 
 /// Acts on notices until `stop`. Acting again after a restart does no harm.
 pub async fn run(services: Arc<Services>, stop: CancellationToken) {
-    let (jobs, mut handled) = (Jobs::new(stop.clone()), HashSet::new());
-    let mut runner = Runner::every(READ_EVERY, &stop).draining(&jobs);
-    let mut read_at = Instant::now();
-    while runner.next().await {
-        let core = services.buyer.core();
-        if core.chain.is_resting() && handled.is_empty() && read_at.elapsed() < pause_at_rest(core) {
-            continue;
-        }
-        read_at = Instant::now();
-        if let Err(error) = pass(&services, &jobs, &mut handled).await {
-            tracing::warn!(%error, "cannot read the notices of interruptible leases; trying again");
-        }
-    }
+    let jobs = Jobs::new(stop.clone());
+    let notices =
+        Notices { services: &services, jobs: &jobs, handled: HashSet::new(), read_at: Instant::now() };
+    Runner::every(READ_EVERY, &stop)
+        .draining(&jobs)
+        .run("the notices of interruptible leases", notices)
+        .await;
 }
 
 fn pause_at_rest(core: &Core) -> Duration {
@@ -57,32 +51,46 @@ fn pause_at_rest(core: &Core) -> Duration {
     Duration::from_secs((shortest / READS_IN_A_NOTICE).into()).min(LONGEST_PAUSE)
 }
 
-/// `handled` has the leases and ends of the notices that the services were told of.
-async fn pass(
-    services: &Arc<Services>,
-    jobs: &Arc<Jobs>,
-    handled: &mut HashSet<(B256, u64)>,
-) -> Result<(), EngineError> {
-    let all = noticed(services).await?;
-    handled.retain(|known| all.iter().any(|one| (one.purchase.id, one.end) == *known));
-    for one in all {
-        let (id, end) = (one.purchase.id, one.end);
-        if !handled.contains(&(id, end)) {
-            Box::pin(prepare(services, &one)).await?;
-            handled.insert((id, end));
+struct Notices<'a> {
+    services: &'a Services,
+    jobs: &'a Arc<Jobs>,
+    /// The leases and ends of the notices that were passed on to the services.
+    handled: HashSet<(B256, u64)>,
+    read_at: Instant,
+}
+
+impl Reconciler for Notices<'_> {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        let Self { services, jobs, handled, read_at } = self;
+        let core = services.buyer.core();
+        if core.chain.is_resting() && handled.is_empty() && read_at.elapsed() < pause_at_rest(core) {
+            return Ok(());
         }
-        let buyer = Arc::clone(&services.buyer);
-        jobs.start(id, async move {
-            match buyer.run_script(id, &signal(end)).await {
-                Ok(_) => JobEnd::Later(Duration::from_secs(60)),
-                Err(error) => {
-                    tracing::debug!(lease = %id, %error, "cannot tell the machine of its interruption");
-                    JobEnd::Failed
-                }
+        *read_at = Instant::now();
+        let all = noticed(services).await?;
+        handled.retain(|known| all.iter().any(|one| (one.purchase.id, one.end) == *known));
+        for one in all {
+            let id = one.purchase.id;
+            let end = one.end;
+            if !handled.contains(&(id, end)) {
+                Box::pin(prepare(services, &one)).await?;
+                handled.insert((id, end));
             }
-        });
+            let buyer = Arc::clone(&services.buyer);
+            jobs.start(id, async move {
+                match buyer.run_script(id, &signal(end)).await {
+                    Ok(_) => JobEnd::Later(Duration::from_secs(60)),
+                    Err(error) => {
+                        tracing::debug!(lease = %id, %error, "cannot tell the machine of its interruption");
+                        JobEnd::Failed
+                    }
+                }
+            });
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {

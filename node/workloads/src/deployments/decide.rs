@@ -6,24 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::B256;
+use sublet_fleet::State;
 use sublet_infra::{Group, Restart, Template, confidential::TEE};
-use sublet_store::Deployment;
+use sublet_store::{DeployedMachine, Deployment};
 
 use super::back_off::is_paused;
-
-/// How far a machine is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
-    /// Its bid looks for a provider.
-    Looking,
-    /// A provider has it, and it does not answer yet.
-    Starting,
-    /// It has answered.
-    Up,
-    /// Its lease is ending, whoever wanted that.
-    Leaving,
-}
 
 /// A machine of the deployment whose lease is not over.
 #[derive(Debug, Clone)]
@@ -33,8 +21,6 @@ pub(super) struct Seen {
     pub(super) number: u32,
     pub(super) revision: B256,
     pub(super) state: State,
-    /// Who provides it, once that is known.
-    pub(super) provider: Option<Address>,
     /// Chain time of its bid.
     pub(super) bought_at: u64,
     /// Its funds end soon, and more time can be had.
@@ -50,25 +36,18 @@ pub(super) struct Seen {
     pub(super) cheaper: Option<u64>,
 }
 
-/// Something to do.
+/// A machine that is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
-    /// Bid for a machine.
-    Buy {
-        group: String,
-        number: u32,
-        /// The machine whose place it takes once it is up.
-        replaces: Option<B256>,
-        /// Less than the group's highest price, base units a second.
-        top: Option<u64>,
-    },
-    /// Let the lease be topped up.
-    Fund(B256),
-    /// The same before it is urgent.
-    PayAhead(B256),
-    /// End a lease, or cancel its bid.
-    Release(B256),
+pub(super) struct Wish {
+    pub(super) group: String,
+    pub(super) number: u32,
+    /// The machine whose place it takes once it is up.
+    pub(super) replaces: Option<B256>,
+    /// Less than the group's highest price, base units a second.
+    pub(super) top: Option<u64>,
 }
+
+type Step = sublet_fleet::Step<Wish>;
 
 /// What a document makes of a machine that exists. The plan and the reconciler both go by this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,10 +105,31 @@ pub(super) fn rented_again(before: &Deployment, after: &Deployment) -> Vec<Strin
 
 /// The revision that is stored with a machine. Its lowest bit says whether the deployment has a network: 34d856f3 would
 /// replace a machine that lacks it.
-pub(super) fn revision(template: &Template, group: &Group) -> B256 {
+fn revision(template: &Template, group: &Group) -> B256 {
     let mut revision = group.machine.revision();
     revision.0[0] ^= u8::from(has_net(template));
     revision
+}
+
+/// The record of a machine that joins a group at the chain time `now`.
+pub(super) fn new_record(
+    template: &Template,
+    (name, group): (&str, &Group),
+    number: u32,
+    lease: B256,
+    now: u64,
+) -> DeployedMachine {
+    DeployedMachine {
+        lease,
+        deployment: template.name.clone(),
+        group: name.to_owned(),
+        number,
+        revision: revision(template, group),
+        bought_at: now,
+        released: false,
+        asked_to_leave: false,
+        cost: None,
+    }
 }
 
 /// Whether a stored revision is that of a group's machines. The network does not count: a machine joins it while it runs.
@@ -198,7 +198,7 @@ pub(super) fn decide(deployment: &Deployment, machines: &[Seen]) -> Vec<Step> {
         pass.decide(&mut steps);
     }
     // Running machines are paid before new ones are bought.
-    steps.sort_by_key(|step| matches!(step, Step::Buy { .. }));
+    steps.sort_by_key(|step| matches!(step, Step::Rent(_)));
     if steps.is_empty() && machines.iter().all(|machine| machine.state != State::Looking) {
         // The one that ends first, so that scarce money is shared.
         let short =
@@ -231,7 +231,7 @@ impl Pass<'_> {
                 [] => Some((None, None)),
                 [only] => {
                     if only.needs_funds {
-                        steps.push(Step::Fund(only.lease));
+                        steps.push(Step::Renew(only.lease));
                     }
                     let is_old = fate(self.deployment, only) == Fate::Replaced;
                     // One that is not there yet has nothing to lose.
@@ -251,7 +251,7 @@ impl Pass<'_> {
             };
             let Some((replaces, top)) = bought.filter(|_| may_buy) else { continue };
             moving = moving.saturating_add(usize::from(replaces.is_some()));
-            steps.push(Step::Buy { group: self.name.to_owned(), number, replaces, top });
+            steps.push(Step::Rent(Wish { group: self.name.to_owned(), number, replaces, top }));
             may_buy = !self.is_choosy();
         }
     }
@@ -270,7 +270,7 @@ impl Pass<'_> {
                 steps.push(Step::Release(machine.lease));
             } else if machine.needs_funds && several.iter().all(|old| machine.comes_from != Some(old.lease)) {
                 // What has not proved to be the same machine gets no more time.
-                steps.push(Step::Fund(machine.lease));
+                steps.push(Step::Renew(machine.lease));
             }
         }
     }

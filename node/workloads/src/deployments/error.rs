@@ -2,21 +2,26 @@
 
 use alloy_primitives::B256;
 use sublet_core::error::{Kind, ServiceError};
+use sublet_infra::{DocumentError, budget::OverBudget};
+use sublet_market::amount::format_duration;
+use sublet_store::{Deployment, Loss};
 
 /// Why a deployment cannot be changed or fulfilled.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DeploymentError {
     #[error("cannot ask cloudwatch://{region}/{alarm} for its metric: {why}")]
-    Alarm { region: String, alarm: String, why: String },
-    #[error("no machine for {host}: {error}")]
-    OverBudget { host: String, error: String },
+    Alarm { region: String, alarm: String, why: Box<dyn std::error::Error + Send + Sync> },
+    #[error("no machine for {host}: {why}")]
+    OverBudget { host: String, why: Shortfall },
     #[error(
         "no machine is rented for {host} while the adopted lease {lease} may be that machine: close it, or run `sublet status \
          --acknowledge`"
     )]
     MayBeAdopted { host: String, lease: B256 },
-    #[error("{host} {otherwise}: {why}")]
-    RenewalOverBudget { host: String, otherwise: String, why: String },
+    #[error("{host} ends with its funds: {why}")]
+    NotRenewed { host: String, why: Shortfall },
+    #[error("{host} is not paid as far ahead as its file says: {why}")]
+    NotPaidAhead { host: String, why: Shortfall },
     #[error("the lease {id} does not run: see `sublet lease list`")]
     NotRunning { id: B256 },
     #[error("the lease {id} belongs to the deployment {deployment} already")]
@@ -24,7 +29,7 @@ pub(crate) enum DeploymentError {
     #[error("a deployment has at most {max} groups")]
     TooManyGroups { max: usize },
     #[error("these machines cannot be described: {error}")]
-    Indescribable { error: String },
+    Indescribable { error: DocumentError },
     #[error("the machine was given files, which a deployment cannot describe: let its user data fetch them")]
     HasFiles,
     #[error("{name} is a function: choose another name, or change it with `sublet function deploy`")]
@@ -34,11 +39,52 @@ pub(crate) enum DeploymentError {
     #[error("there is no deployment {name:?}: see `sublet deploy show`")]
     Unknown { name: String },
     #[error("cannot ask http://{group}:{port} for its metric: {why}")]
-    Metric { group: String, port: u16, why: String },
-    #[error("{why}")]
-    BackingOff { why: String },
+    Metric { group: String, port: u16, why: MetricError },
+    #[error("{host}: {} machines in a row have failed (the last: {}); {}", loss.failures, loss.why, after_pause(*pause))]
+    BackingOff { host: String, loss: Loss, pause: Option<u64> },
     #[error("{host} must migrate, but is not running: run `sublet lease start {host}`")]
     Stopped { host: String },
+}
+
+fn after_pause(seconds: Option<u64>) -> String {
+    match seconds {
+        Some(seconds) => format!("the next one is rented {} after that", format_duration(seconds)),
+        None => "it is paused: remove the cause, then run `sublet deploy apply` again".to_owned(),
+    }
+}
+
+/// Why a budget does not suffice, with the remedy. A pool has no document that its owner could change.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Shortfall {
+    #[error(transparent)]
+    Document(OverBudget),
+    #[error("the rest of its budget pays for no more: raise it with `sublet function set {0} --budget`")]
+    PoolTotal(String),
+    #[error(
+        "the rest of today's budget (UTC) pays for no more: raise it with `sublet function set {0} --daily-budget`"
+    )]
+    PoolDay(String),
+}
+
+impl Shortfall {
+    pub(super) fn of(deployment: &Deployment, error: OverBudget) -> Self {
+        match error {
+            _ if !deployment.is_pool => Self::Document(error),
+            OverBudget::Total { .. } => Self::PoolTotal(deployment.template.name.clone()),
+            OverBudget::Day { .. } => Self::PoolDay(deployment.template.name.clone()),
+        }
+    }
+}
+
+/// Why a Prometheus server has given no metric.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MetricError {
+    #[error("its answer has not one number: write a query that gives one, such as sum(…)")]
+    NoNumber,
+    #[error("no answer within {0} s")]
+    Silent(u64),
+    #[error(transparent)]
+    Io(std::io::Error),
 }
 
 impl ServiceError for DeploymentError {
@@ -48,16 +94,9 @@ impl ServiceError for DeploymentError {
             | Self::MayBeAdopted { .. }
             | Self::Metric { .. }
             | Self::BackingOff { .. } => Kind::Unavailable,
-            Self::OverBudget { .. } | Self::RenewalOverBudget { .. } => Kind::Funds,
-            Self::NotRunning { .. }
-            | Self::AlreadyManaged { .. }
-            | Self::TooManyGroups { .. }
-            | Self::Indescribable { .. }
-            | Self::HasFiles
-            | Self::IsPool { .. }
-            | Self::TooMany { .. }
-            | Self::Stopped { .. } => Kind::Invalid,
+            Self::OverBudget { .. } | Self::NotRenewed { .. } | Self::NotPaidAhead { .. } => Kind::Funds,
             Self::Unknown { .. } => Kind::NotFound,
+            _ => Kind::Invalid,
         }
     }
 }

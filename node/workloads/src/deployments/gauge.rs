@@ -2,6 +2,8 @@
 //!
 //! The machine is asked and not its provider, who earns more when a group grows.
 
+use std::time::Duration;
+
 use alloy_primitives::B256;
 use sublet_buyer::Buyer;
 use sublet_core::{EngineError, error::AccessError};
@@ -61,11 +63,23 @@ impl Reading {
     }
 }
 
-/// Hands over the counters of a machine as they come, until the session ends.
-///
-/// # Errors
-/// It cannot be logged in to, or says something else.
-pub(super) async fn gauge(buyer: &Buyer, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
+/// Hands over the counters of a machine as they come, and `None` when a session ends. The next login follows after `pause`.
+pub(super) async fn gauge(
+    buyer: &Buyer,
+    lease: B256,
+    pause: Duration,
+    mut take: impl FnMut(Option<Reading>),
+) {
+    loop {
+        if let Err(error) = Box::pin(session(buyer, lease, |reading| take(Some(reading)))).await {
+            tracing::debug!(%lease, %error, "cannot read a machine's counters");
+        }
+        take(None);
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn session(buyer: &Buyer, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
     let access = buyer.purchase_of(lease)?.access;
     let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
     let guest = buyer.guest_at(lease, access);

@@ -12,7 +12,7 @@ use sublet_infra::{
 use sublet_market::{Traits, manifest::image_trait};
 use sublet_store::{DeployedMachine, Deployment, Purchase};
 
-use super::{Deployments, decide::revision};
+use super::{Deployments, decide::new_record};
 use crate::deployments::error::DeploymentError;
 
 impl Deployments {
@@ -22,10 +22,12 @@ impl Deployments {
     /// A lease does not run, or belongs to a deployment already.
     pub fn take_over(&self, name: &str, leases: &[B256]) -> Result<Deployment, EngineError> {
         self.check_no_pool(name)?;
-        let store = &self.core.store;
+        let store = &self.buyer.core().store;
         let before = store.get::<Deployment>(name.as_bytes())?;
-        let (mut template, mut extras) = before
-            .map_or_else(|| (empty(name), Extras::default()), |before| (before.template, before.extras));
+        let (mut template, mut extras) = before.map_or_else(
+            || (empty_template(name), Extras::default()),
+            |before| (before.template, before.extras),
+        );
         let mut taken = Vec::new();
         for id in leases.iter().collect::<BTreeSet<_>>() {
             let purchase = store.get::<Purchase>(id.as_slice())?;
@@ -47,20 +49,10 @@ impl Deployments {
         }
         // What would not be read from a file is not taken from here either.
         let template = Template::read(&template.to_yaml(), None, &Default::default())
-            .map_err(|error| DeploymentError::Indescribable { error: error.to_string() })?;
+            .map_err(|error| DeploymentError::Indescribable { error })?;
         for (group, purchase) in taken {
             let Some(found) = template.groups.get(&group) else { continue };
-            store.put(&DeployedMachine {
-                lease: purchase.id,
-                deployment: name.to_owned(),
-                revision: revision(&template, found),
-                group,
-                number: 1,
-                bought_at: self.core.now(),
-                released: false,
-                asked_to_leave: false,
-                cost: None,
-            })?;
+            store.put(&new_record(&template, (&group, found), 1, purchase.id, self.buyer.core().now()))?;
         }
         // Last: until then nothing looks at the machines, and the same call can be made again.
         self.apply(template, extras)
@@ -68,48 +60,54 @@ impl Deployments {
 
     /// A group as the machine of a lease is.
     fn group_of(&self, purchase: &Purchase) -> Result<Group, EngineError> {
-        let (bid, spec, manifest) = (&purchase.bid.order, &purchase.spec, &purchase.manifest);
-        if manifest.files.is_empty() {
-            let own = std::fs::read_to_string(self.home.ssh_public_key()).unwrap_or_default();
-            let (ports, udp_ports) = purchase.open_ports().lists();
-            let image = image_trait(&manifest.image);
-            let traits = spec.traits.iter().filter(|fact| *fact != image);
-            let keys = manifest.ssh_authorized_keys.iter().filter(|key| key.trim() != own.trim());
-            let machine = Machine {
-                unit: spec.unit.checked_mul(spec.units).unwrap_or(spec.unit),
-                image: purchase.source.as_ref().map_or(&manifest.image, |source| &source.image).clone(),
-                traits: Traits::new(traits).map_err(EngineError::input)?,
-                user_data: manifest.user_data.as_deref().map(Text::from),
-                environment: manifest
-                    .env
-                    .iter()
-                    .map(|(name, value)| (name.clone(), value.as_str().into()))
-                    .collect(),
-                ports,
-                udp_ports,
-                ssh_keys: keys.cloned().collect(),
-            };
-            return Ok(Group {
-                machine,
-                instances: Instances { min: 1, max: 1, start: 1 },
-                max_rate: bid.max_rate,
-                lease_seconds: bid.duration,
-                min_points: bid.min_points,
-                restart: Restart::Always,
-                after: BTreeSet::new(),
-                spread: None,
-                prefer: Prefer::Cheapest,
-                scaling: None,
-                at_once: 1,
-                saving_percent: None,
-                migrates: false,
-            });
+        let Purchase { bid, spec, manifest, .. } = purchase;
+        if !manifest.files.is_empty() {
+            return Err(DeploymentError::HasFiles.into());
         }
-        Err(DeploymentError::HasFiles.into())
+        let own = std::fs::read_to_string(self.buyer.home().ssh_public_key()).unwrap_or_default();
+        let (ports, udp_ports) = purchase.open_ports().lists();
+        let image = image_trait(&manifest.image);
+        let traits = spec.traits.iter().filter(|fact| *fact != image);
+        let keys = manifest.ssh_authorized_keys.iter().filter(|key| key.trim() != own.trim());
+        let machine = Machine {
+            unit: spec.unit.checked_mul(spec.units).unwrap_or(spec.unit),
+            image: purchase.source.as_ref().map_or(&manifest.image, |source| &source.image).clone(),
+            traits: Traits::new(traits).map_err(EngineError::input)?,
+            user_data: manifest.user_data.as_deref().map(Text::from),
+            environment: manifest
+                .env
+                .iter()
+                .map(|(name, value)| (name.clone(), value.as_str().into()))
+                .collect(),
+            ports,
+            udp_ports,
+            ssh_keys: keys.cloned().collect(),
+        };
+        Ok(plain_group(machine, bid.order.max_rate, bid.order.duration, bid.order.min_points))
     }
 }
 
-fn empty(name: &str) -> Template {
+/// A group of one machine, without policies.
+pub(crate) fn plain_group(machine: Machine, max_rate: u64, lease_seconds: u32, min_points: u64) -> Group {
+    Group {
+        machine,
+        instances: Instances { min: 1, max: 1, start: 1 },
+        max_rate,
+        lease_seconds,
+        min_points,
+        restart: Restart::Always,
+        after: BTreeSet::new(),
+        spread: None,
+        prefer: Prefer::Cheapest,
+        scaling: None,
+        at_once: 1,
+        saving_percent: None,
+        migrates: false,
+    }
+}
+
+/// A document without machines.
+pub(crate) fn empty_template(name: &str) -> Template {
     Template {
         name: name.to_owned(),
         description: String::new(),

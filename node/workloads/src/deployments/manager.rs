@@ -1,11 +1,12 @@
 //! Tells the buyer which machines belong to deployments.
 
 use alloy_primitives::B256;
-use sublet_buyer::hooks::{Claim, Managed, Manager};
+use sublet_buyer::hooks::{Managed, Manager};
 use sublet_store::{DeployedMachine, Deployment, Store, StoreError};
 
 use super::decide::is_immovable;
 
+/// The buyer's view of the machines of deployments.
 pub struct DeployedMachines(pub Store);
 
 impl Manager for DeployedMachines {
@@ -36,14 +37,5 @@ impl Manager for DeployedMachines {
             .0
             .update::<DeployedMachine>(lease.as_slice(), |machine| machine.asked_to_leave = true)?
             .is_some())
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct MachineClaim(pub(super) DeployedMachine);
-
-impl Claim for MachineClaim {
-    fn record(&self, store: &Store, bid: B256) -> Result<(), StoreError> {
-        store.put(&DeployedMachine { lease: bid, ..self.0.clone() })
     }
 }

@@ -1,15 +1,16 @@
 //! Brings machines that already run into their deployment's records and network.
 
 use sublet_base::phase::OnFailure;
-use sublet_buyer::NET_PORT;
+use sublet_buyer::{Buyer, NET_PORT};
 use sublet_core::EngineError;
 use sublet_infra::{Group, confidential::TEE};
+use sublet_network::nets::Nets;
 use sublet_store::{DeployedMachine, Deployment, Purchase};
 
 use super::{
-    Deployments,
-    decide::{has_net, revision, wanted},
-    sight::Known,
+    decide::{has_net, new_record, wanted},
+    ends::observe,
+    observed::{Machine, Observed},
 };
 
 /// Whether a machine was rented with the port for a private network, and its owner does not use that port.
@@ -17,71 +18,51 @@ pub(super) fn can_join(purchase: &Purchase, group: &Group) -> bool {
     purchase.open_ports().udp.contains(&NET_PORT) && !group.machine.udp_ports.contains(&NET_PORT)
 }
 
-impl Deployments {
-    /// Puts the machines of a deployment that has grown into its network.
-    pub(super) async fn join_net(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
-        let template = &deployment.template;
-        for Known { machine, purchase, .. } in
-            known.iter().filter(|_| !deployment.is_pool && has_net(template))
-        {
-            let fits = template.groups.get(&machine.group).is_some_and(|group| can_join(purchase, group));
-            if fits && purchase.net.is_none() && !machine.released {
-                self.nets.join(&self.buyer, machine.lease, &template.name).await?;
-            }
+/// Puts the machines of a deployment that has grown into its network.
+pub(super) async fn join_net(nets: &Nets, observed: &Observed<'_>) -> Result<(), EngineError> {
+    let Deployment { template, is_pool, .. } = observed.deployment;
+    for Machine { record, purchase, .. } in &observed.machines {
+        let fits = template.groups.get(&record.group).is_some_and(|group| can_join(purchase, group));
+        if !is_pool && has_net(template) && fits && purchase.net.is_none() && !record.released {
+            nets.join(observed.buyer, record.lease, &template.name).await?;
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Gives an adopted machine the empty place whose name it has. Its revision is unknown: it counts as current, and keeps
-    /// its disk. No confidential group takes one: the name is its provider's word, and the place brings secrets.
-    pub(super) fn place_adopted(&self, deployment: &Deployment) -> Result<(), EngineError> {
-        let (store, template) = (&self.core.store, &deployment.template);
-        for purchase in store
-            .all::<Purchase>()?
-            .iter()
-            .filter(|one| one.adopted && !one.is_storage() && one.ending.is_none())
+/// Gives an adopted machine the empty place whose name it has. Its revision is unknown: it counts as current, and keeps
+/// its disk. No confidential group takes one: only its provider vouches for the name, and the place brings secrets.
+pub(super) fn place_adopted(buyer: &Buyer, deployment: &Deployment) -> Result<(), EngineError> {
+    let store = &buyer.core().store;
+    let template = &deployment.template;
+    for purchase in store.all_where(|it: &Purchase| it.adopted && !it.is_storage() && it.ending.is_none())? {
+        let Some(host) = purchase.manifest.hostname.as_ref() else { continue };
+        let mut places = template.groups.iter().flat_map(|(name, group)| {
+            (1..=wanted(deployment, name)).map(move |number| (name, group, number))
+        });
+        let place = places.find(|(name, _, number)| template.host_name(name, *number) == *host);
+        let Some((name, group, number)) = place else { continue };
+        if group.machine.traits.value(TEE).is_some()
+            || store.find::<DeployedMachine>(purchase.id.as_slice())?.is_some()
         {
-            let Some(host) = purchase.manifest.hostname.as_ref() else { continue };
-            let mut places = template.groups.iter().flat_map(|(name, group)| {
-                (1..=wanted(deployment, name)).map(move |number| (name, group, number))
-            });
-            let Some((name, group, number)) =
-                places.find(|(name, _, n)| template.host_name(name, *n) == *host)
-            else {
-                continue;
-            };
-            let is_there = |one: &Known| {
-                !one.machine.released && (&one.machine.group, one.machine.number) == (name, number)
-            };
-            if group.machine.traits.value(TEE).is_some()
-                || store.find::<DeployedMachine>(purchase.id.as_slice())?.is_some()
-                || self.machines_of(&template.name)?.iter().any(is_there)
-            {
-                continue;
-            }
-            store.update::<Purchase>(purchase.id.as_slice(), |purchase| {
-                (purchase.policy.on_failure, purchase.pooled) = (OnFailure::End, deployment.is_pool);
-                purchase.bid.order.duration = group.lease_seconds;
-                purchase.manifest.ports.clone_from(&group.machine.ports);
-                purchase.manifest.udp_ports.clone_from(&group.machine.udp_ports);
-                purchase.manifest.udp_ports.push(NET_PORT);
-            })?;
-            store.put(&DeployedMachine {
-                lease: purchase.id,
-                deployment: template.name.clone(),
-                group: name.clone(),
-                number,
-                revision: revision(template, group),
-                bought_at: self.core.now(),
-                released: false,
-                asked_to_leave: false,
-                cost: None,
-            })?;
-            self.note(
-                &template.name,
-                format!("{host}: adopted the lease {}, which the store did not have", purchase.id),
-            )?;
+            continue;
         }
-        Ok(())
+        let observed = observe(buyer, deployment)?;
+        let is_there =
+            |it: &Machine| !it.record.released && (&it.record.group, it.record.number) == (name, number);
+        if observed.machines.iter().any(is_there) {
+            continue;
+        }
+        store.update::<Purchase>(purchase.id.as_slice(), |purchase| {
+            purchase.policy.on_failure = OnFailure::End;
+            purchase.pooled = deployment.is_pool;
+            purchase.bid.order.duration = group.lease_seconds;
+            purchase.manifest.ports.clone_from(&group.machine.ports);
+            purchase.manifest.udp_ports.clone_from(&group.machine.udp_ports);
+            purchase.manifest.udp_ports.push(NET_PORT);
+        })?;
+        store.put(&new_record(template, (name, group), number, purchase.id, observed.core.now()))?;
+        observed.note(format!("{host}: adopted the lease {}, which the store did not have", purchase.id))?;
     }
+    Ok(())
 }

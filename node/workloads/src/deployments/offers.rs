@@ -3,132 +3,124 @@
 use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
-use futures::{StreamExt as _, stream::FuturesUnordered};
-use sublet_buyer::{quoter::Quoter, units};
-use sublet_core::EngineError;
-use sublet_market::{Quote, TradeRequest, TradeTerms};
-use sublet_store::{DeployedMachine, Deployment};
+use futures::future::join_all;
+use sublet_buyer::{Buyer, quoter::Quoter, units};
+use sublet_core::{Core, EngineError};
+use sublet_infra::Group;
+use sublet_market::{
+    DEFAULT_ACTIVATE_WITHIN, Quote, TradeRequest, TradeTerms, Traits, manifest::image_trait,
+};
+use sublet_mobility::migration::tracker::Tracker;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Deployments,
-    buy::terms_of,
     decide::is_immovable,
-    sight::{Known, provider_of},
+    observed::{Machine, Observed},
 };
 
-/// How often is looked for cheaper offers.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// Seconds that a bid stands. Whoever serves it is found within seconds, or the next bid finds others.
+const BID_LIFE: u32 = 120;
 /// A machine stays for so long at least, chain time in seconds: each move costs the notice of the old lease.
-const LEAST_STAY: u64 = 600;
+const MIN_STAY: u64 = 600;
 /// Providers whose distance is measured for one bid.
-const MOST_MEASURED: usize = 8;
+const MAX_MEASURED: usize = 8;
 /// Who takes longer is not near.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-impl Deployments {
-    pub(super) fn quoter(&self) -> Quoter<'_> {
-        Quoter::new(&self.core, &self.buyer)
-    }
+/// The terms of a group's bids, for a machine of one unit.
+pub(crate) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
+    let machine = &group.machine;
+    let image = image_trait(&machine.image);
+    Ok(TradeTerms {
+        unit: machine.unit,
+        units: 1,
+        traits: Traits::new(machine.traits.iter().chain([image.as_str()])).map_err(EngineError::input)?,
+        max_rate: group.max_rate,
+        min_bond: None,
+        min_points: group.min_points,
+        duration: group.lease_seconds,
+        max_activate_within: DEFAULT_ACTIVATE_WITHIN,
+        provider: None,
+        valid_for: BID_LIFE,
+    })
+}
 
-    /// The terms of a group, in as many units as today's offers require. A machine that `moves` with its disk keeps its number.
-    pub(super) fn in_units(
-        &self,
-        deployment: &Deployment,
-        known: &[Known],
-        group: &str,
-        terms: TradeTerms,
-        moves: Option<&Known>,
-    ) -> Result<TradeTerms, EngineError> {
-        if let Some(old) = moves {
-            return Ok(units::split(terms, old.purchase.spec.units));
-        }
-        let now = self.core.now();
-        let failed = deployment.avoid.iter().filter(|(_, until)| *until > now).map(|(provider, _)| *provider);
-        let apart = known.iter().filter(|one| {
-            one.purchase.ending.is_none() && deployment.template.are_apart(group, &one.machine.group)
-        });
-        let avoid: Vec<Address> = failed.chain(apart.filter_map(|one| provider_of(&one.purchase))).collect();
-        self.quoter().in_units(terms, &deployment.extras.providers_of(group), &avoid)
+/// The terms of a group, in as many units as today's offers require. A machine that `moves` with its disk keeps its number.
+pub(super) fn in_units(
+    observed: &Observed<'_>,
+    group: &str,
+    terms: TradeTerms,
+    moves: Option<&Machine>,
+) -> Result<TradeTerms, EngineError> {
+    let Observed { buyer, core, deployment, .. } = *observed;
+    if let Some(old) = moves {
+        return Ok(units::split(terms, old.purchase.spec.units));
     }
+    let is_apart = |it: &&Machine| {
+        it.purchase.ending.is_none() && deployment.template.are_apart(group, &it.record.group)
+    };
+    let mut avoid = observed.avoided();
+    avoid.extend(observed.machines.iter().filter(is_apart).filter_map(Machine::provider));
+    Quoter::new(core, buyer).in_units(terms, &deployment.extras.providers_of(group), &avoid)
+}
 
-    /// Whether no offer fits a machine's group now.
-    pub(super) fn is_sold_out_for(&self, machine: &DeployedMachine) -> Result<bool, EngineError> {
-        let Some(deployment) = self.core.store.get::<Deployment>(machine.deployment.as_bytes())? else {
-            return Ok(false);
-        };
-        let Some(group) = deployment.template.groups.get(&machine.group) else { return Ok(false) };
-        // A lost machine's successor may take a smaller bond.
-        let terms = TradeTerms { min_bond: Some(0), ..terms_of(group)? };
-        let criteria = deployment.extras.providers_of(&machine.group);
-        let terms = self.quoter().in_units(terms, &criteria, &[])?;
-        Ok(self.buyer.quotes_once_funded(&terms, &criteria)?.is_empty())
-    }
+/// The providers that a machine does not move to: its own, and those that have failed to take it.
+pub(super) fn excluded_destinations(
+    buyer: &Buyer,
+    moves: Option<&Machine>,
+) -> Result<Vec<Address>, EngineError> {
+    let Some(old) = moves else { return Ok(Vec::new()) };
+    let mut providers = Tracker::new(buyer).have_not_taken(old.record.lease)?;
+    providers.extend(old.provider());
+    Ok(providers)
+}
 
-    /// For machines whose group moves to save money: the most that another may cost, where there is one for that.
-    pub(super) fn cheaper(
-        &self,
-        deployment: &Deployment,
-        known: &[Known],
-    ) -> Result<HashMap<B256, u64>, EngineError> {
-        let name = &deployment.template.name;
-        let mut found = HashMap::new();
-        if deployment.template.groups.values().all(|group| group.saving_percent.is_none()) {
-            return Ok(found);
-        }
-        let mut looked = self.looked.lock();
-        if looked.get(name).is_some_and(|at| at.elapsed() < LOOK_EVERY) {
-            return Ok(found);
-        }
-        looked.insert(name.clone(), Instant::now());
-        drop(looked);
-        for one in known {
-            let group =
-                deployment.template.groups.get(&one.machine.group).filter(|group| !is_immovable(group));
-            let saving = group.and_then(|group| Some((group, group.saving_percent?)));
-            let Some(((group, percent), accept)) = saving.zip(one.purchase.accept.as_ref()) else { continue };
-            if self.core.now() < one.machine.bought_at.saturating_add(LEAST_STAY) {
-                continue;
-            }
-            let most = u128::from(accept.order.rate)
-                .saturating_mul(u128::from(100_u32.saturating_sub(percent)))
-                / 100;
-            let mut terms = terms_of(group)?;
-            terms.max_rate = u64::try_from(most).unwrap_or(u64::MAX).max(1);
-            let moves = group.migrates.then_some(one);
-            let terms = self.in_units(deployment, known, &one.machine.group, terms, moves)?;
-            let mut excluded = self.no_takers(moves)?;
-            excluded.extend(deployment.avoid.iter().map(|(provider, _)| *provider));
-            // A move that only saves money is not attempted without the funds for it.
-            if self
-                .buyer
-                .quotes_for(&terms, &deployment.extras.providers_of(&one.machine.group))?
-                .iter()
-                .any(|quote| !excluded.contains(&quote.offer.order.provider))
-            {
-                found.insert(one.machine.lease, terms.max_rate);
-            }
-        }
-        Ok(found)
-    }
+/// Whether no offer fits a group now.
+pub(super) fn is_sold_out(observed: &Observed<'_>, name: &str) -> Result<bool, EngineError> {
+    let Observed { buyer, core, deployment, .. } = *observed;
+    let Some(group) = deployment.template.groups.get(name) else { return Ok(false) };
+    // A lost machine's successor may take a smaller bond.
+    let terms = TradeTerms { min_bond: Some(0), ..terms_of(group)? };
+    let criteria = deployment.extras.providers_of(name);
+    let terms = Quoter::new(core, buyer).in_units(terms, &criteria, &[])?;
+    Ok(buyer.quotes_once_funded(&terms, &criteria)?.is_empty())
+}
 
-    /// How long the nodes of the best offers take to answer.
-    pub(super) async fn distances(&self, quotes: &[Quote]) -> HashMap<Address, Duration> {
-        let mut nodes: Vec<(Address, B256)> = Vec::new();
-        for quote in quotes {
-            let node = (quote.offer.order.provider, quote.offer.order.node);
-            if nodes.len() < MOST_MEASURED && !nodes.contains(&node) {
-                nodes.push(node);
-            }
+/// For a machine whose group moves to save money: the most that another may cost, if there is an offer for that.
+pub(super) fn cheaper(observed: &Observed<'_>, machine: &Machine) -> Result<Option<u64>, EngineError> {
+    let Observed { buyer, core, deployment, .. } = *observed;
+    let Machine { record, purchase, .. } = machine;
+    let group = deployment.template.groups.get(&record.group).filter(|group| !is_immovable(group));
+    let saving = group.and_then(|group| Some((group, group.saving_percent?, purchase.accept.as_ref()?)));
+    let has_stayed = core.now() >= record.bought_at.saturating_add(MIN_STAY);
+    let Some((group, percent, accept)) = saving.filter(|_| has_stayed) else { return Ok(None) };
+    let maximum = u128::from(accept.order.rate) * u128::from(100_u32.saturating_sub(percent)) / 100;
+    let terms =
+        TradeTerms { max_rate: u64::try_from(maximum).unwrap_or(u64::MAX).max(1), ..terms_of(group)? };
+    let moves = group.migrates.then_some(machine);
+    let terms = in_units(observed, &record.group, terms, moves)?;
+    let excluded = [excluded_destinations(buyer, moves)?, observed.avoided()].concat();
+    // A move that only saves money is not attempted without the funds for it.
+    let quotes = buyer.quotes_for(&terms, &deployment.extras.providers_of(&record.group))?;
+    Ok(quotes.iter().any(|quote| !excluded.contains(&quote.offer.order.provider)).then_some(terms.max_rate))
+}
+
+/// How long the nodes of the best offers take to answer.
+pub(super) async fn distances(core: &Core, quotes: &[Quote]) -> HashMap<Address, Duration> {
+    let mut nodes: Vec<(Address, B256)> = Vec::new();
+    for quote in quotes {
+        let node = (quote.offer.order.provider, quote.offer.order.node);
+        if nodes.len() < MAX_MEASURED && !nodes.contains(&node) {
+            nodes.push(node);
         }
-        let asked = nodes.into_iter().map(|(provider, node)| async move {
-            // The first question may have to find the node.
-            let ask = || self.core.p2p.request(node, Vec::new(), TradeRequest::Access { lease: B256::ZERO });
-            timeout(ANSWER_LIMIT, ask()).await.ok()?.ok()?;
-            let begun = Instant::now();
-            timeout(ANSWER_LIMIT, ask()).await.ok()?.ok()?;
-            Some((provider, begun.elapsed()))
-        });
-        asked.collect::<FuturesUnordered<_>>().filter_map(std::future::ready).collect().await
     }
+    let asked = nodes.into_iter().map(|(provider, node)| async move {
+        // The first question may have to find the node.
+        let ask = || core.p2p.request(node, Vec::new(), TradeRequest::Access { lease: B256::ZERO });
+        timeout(ANSWER_LIMIT, ask()).await.ok()?.ok()?;
+        let begun = Instant::now();
+        timeout(ANSWER_LIMIT, ask()).await.ok()?.ok()?;
+        Some((provider, begun.elapsed()))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
 }

@@ -10,13 +10,15 @@ use parking_lot::Mutex;
 use sublet_buyer::{Buyer, machine_report::Word};
 use sublet_core::EngineError;
 use sublet_infra::Restart;
-use sublet_store::{DeployedMachine, Deployment, Workload};
-use tokio::{
-    task::AbortHandle,
-    time::{Instant, sleep},
-};
+use sublet_store::Workload;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::{Deployments, gauge::gauge, sight::Known};
+use super::{
+    ends::mark_released,
+    gauge::gauge,
+    observed::{Machine, Observed},
+};
 
 /// Shorter than any boot.
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -29,92 +31,55 @@ const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// A machine that was not seen running for longer went down with its host or its network, and not by itself.
 const RAN_WITHIN: Duration = Duration::from_secs(15);
 
-/// A task that ends when its machine has powered off.
-pub(super) struct Watch {
-    deployment: String,
-    task: AbortHandle,
-}
+/// For each lease that runs once, a task that ends when its machine has powered off.
+#[derive(Default)]
+pub(super) struct Watches(HashMap<B256, AbortOnDropHandle<()>>);
 
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-/// By lease.
-pub(super) type Watches = HashMap<B256, Watch>;
-
-impl Deployments {
+impl Watches {
     /// Watches the machines that run once, and ends those that have powered off.
     pub(super) fn end_powered_off(
-        &self,
-        deployment: &Deployment,
-        known: &[Known],
+        &mut self,
+        buyer: &Arc<Buyer>,
+        observed: &Observed<'_>,
     ) -> Result<(), EngineError> {
-        let template = &deployment.template;
-        let runs_once = |one: &&Known| {
-            template.groups.get(&one.machine.group).is_some_and(|group| group.restart == Restart::Never)
-                && !one.machine.released
-                && self.buyer.running(one.machine.lease).is_ok()
+        let template = &observed.deployment.template;
+        let runs_once = |one: &&Machine| {
+            template.groups.get(&one.record.group).is_some_and(|group| group.restart == Restart::Never)
+                && !one.record.released
+                && buyer.running(one.record.lease).is_ok()
         };
-        let mut watched: Vec<&Known> = known.iter().filter(runs_once).collect();
+        let mut watched: Vec<_> = observed.machines.iter().filter(runs_once).map(|one| &one.record).collect();
         // A workload ends with its container.
-        if !watched.is_empty() && self.core.store.get::<Workload>(template.name.as_bytes())?.is_some() {
+        if !watched.is_empty() && observed.core.store.get::<Workload>(template.name.as_bytes())?.is_some() {
             watched.clear();
         }
-        self.watches.lock().retain(|lease, watch| {
-            watch.deployment != template.name || watched.iter().any(|one| one.machine.lease == *lease)
-        });
-        for one in watched {
-            if self.has_powered_off(&one.machine) {
-                self.end_run(&one.machine)?;
+        self.0.retain(|lease, _| watched.iter().any(|one| one.lease == *lease));
+        for machine in watched {
+            let start = || AbortOnDropHandle::new(tokio::spawn(until_off(Arc::clone(buyer), machine.lease)));
+            if !self.0.entry(machine.lease).or_insert_with(start).is_finished() {
+                continue;
             }
+            // The close comes first: after a crash, it retires the place too.
+            buyer.release(machine.lease)?;
+            observed.update(|deployment| {
+                let host = deployment.template.host_name(&machine.group, machine.number);
+                deployment.retired.entry(machine.group.clone()).or_default().insert(machine.number);
+                deployment.losses.remove(&host);
+                let text = format!("{host} has powered off, and runs only once: its lease ends");
+                deployment.note(observed.core.now(), text);
+            })?;
+            mark_released(observed.core, machine.lease)?;
         }
-        Ok(())
-    }
-
-    /// The first call starts the watch.
-    fn has_powered_off(&self, machine: &DeployedMachine) -> bool {
-        let mut watches = self.watches.lock();
-        let watch = watches.entry(machine.lease).or_insert_with(|| {
-            let task = tokio::spawn(until_off(Arc::clone(&self.buyer), machine.lease));
-            Watch { deployment: machine.deployment.clone(), task: task.abort_handle() }
-        });
-        watch.task.is_finished()
-    }
-
-    /// The close comes first: after a crash, it retires the place too.
-    fn end_run(&self, machine: &DeployedMachine) -> Result<(), EngineError> {
-        let (store, now) = (&self.core.store, self.core.now());
-        self.buyer.release(machine.lease)?;
-        store.update::<Deployment>(machine.deployment.as_bytes(), |deployment| {
-            let host = deployment.template.host_name(&machine.group, machine.number);
-            deployment.retired.entry(machine.group.clone()).or_default().insert(machine.number);
-            deployment.losses.remove(&host);
-            deployment.note(now, format!("{host} has powered off, and runs only once: its lease ends"));
-        })?;
-        store.update::<DeployedMachine>(machine.lease.as_slice(), |one| one.released = true)?;
-        self.watches.lock().remove(&machine.lease);
         Ok(())
     }
 }
 
 async fn until_off(buyer: Arc<Buyer>, lease: B256) {
+    // When the open session has last said something.
     let heard_at = Mutex::new(None);
     tokio::select! {
-        () = Box::pin(listen(&buyer, lease, &heard_at)) => {}
+        () = gauge(&buyer, lease, LOG_IN_AFTER, |reading| *heard_at.lock() = reading.map(|_| Instant::now())) => {}
         () = Box::pin(ask_until_off(&buyer, lease, &heard_at)) => {}
-    }
-}
-
-/// Never ends. `heard_at` is when the open session has last said something.
-async fn listen(buyer: &Buyer, lease: B256, heard_at: &Mutex<Option<Instant>>) {
-    loop {
-        if let Err(error) = gauge(buyer, lease, |_| *heard_at.lock() = Some(Instant::now())).await {
-            tracing::debug!(%lease, %error, "no session with a machine that runs once");
-        }
-        *heard_at.lock() = None;
-        sleep(LOG_IN_AFTER).await;
     }
 }
 

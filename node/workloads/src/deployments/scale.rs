@@ -3,25 +3,27 @@
 //! What was measured is in memory: after a restart of the node the periods begin anew. How many machines a group is to have
 //! is on disk before any is bought or ends.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, error::Error, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use sublet_buyer::Buyer;
 use sublet_core::EngineError;
-use sublet_infra::scaling::{Metric, Now, Scaling};
-use sublet_store::{Deployment, Wanted};
+use sublet_fleet::State;
+use sublet_infra::scaling::{Metric, Now};
+use sublet_store::Wanted;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    task::AbortHandle,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    Deployments,
-    decide::{Seen, State, wanted},
-};
-use crate::deployments::{
-    error::DeploymentError,
+    decide::{Seen, wanted},
+    error::{DeploymentError, MetricError},
     gauge::{Reading, gauge},
+    observed::Observed,
 };
 
 /// Before a machine that tells nothing of its load is asked again.
@@ -32,6 +34,13 @@ const QUERY_LIMIT: Duration = Duration::from_secs(5);
 const MOST_ANSWERED: u64 = 64 * 1024;
 /// Averages that are kept: more than any rule looks at.
 const MOST_AVERAGES: usize = 64;
+
+/// Reads the metrics behind the alarms of a cloud.
+#[async_trait]
+pub trait Alarms: Send + Sync {
+    /// The newest value of an alarm's metric in a region; `None` while there is none.
+    async fn value(&self, region: &str, alarm: &str) -> Result<Option<f64>, Box<dyn Error + Send + Sync>>;
+}
 
 /// What a machine has said of its load.
 #[derive(Default)]
@@ -64,16 +73,23 @@ fn as_float(number: u64) -> f64 {
     number as f64
 }
 
-/// A machine that is listened to.
+/// A machine's load, and the task that reads it.
 struct Gauge {
-    deployment: String,
-    load: Arc<parking_lot::Mutex<Load>>,
-    task: AbortHandle,
+    load: Arc<Mutex<Load>>,
+    _task: AbortOnDropHandle<()>,
 }
 
-impl Drop for Gauge {
-    fn drop(&mut self) {
-        self.task.abort();
+impl Gauge {
+    fn start(buyer: Arc<Buyer>, lease: B256) -> Self {
+        let load = Arc::<Mutex<Load>>::default();
+        let shared = Arc::clone(&load);
+        let take = move |reading| match reading {
+            Some(_) => shared.lock().now = reading,
+            // A new session may be of a machine that has started anew.
+            None => *shared.lock() = Load::default(),
+        };
+        let task = tokio::spawn(async move { gauge(&buyer, lease, PAUSE, take).await });
+        Self { load, _task: AbortOnDropHandle::new(task) }
     }
 }
 
@@ -83,175 +99,141 @@ struct Periods {
     averages: Vec<f64>,
 }
 
-/// What is measured now.
-#[derive(Default)]
-pub(super) struct Meters {
-    gauges: HashMap<B256, Gauge>,
-    /// By deployment and group.
-    periods: HashMap<(String, String), Periods>,
-}
-
-impl Meters {
-    /// The deployment ends: nobody has to know any more.
-    pub(super) fn forget(&mut self, name: &str) {
-        self.gauges.retain(|_, gauge| gauge.deployment != name);
-        self.periods.retain(|(deployment, _), _| deployment != name);
-    }
-}
-
-impl Deployments {
-    /// Changes how many machines each group is to have, by its rule.
-    pub(super) async fn scale(
-        self: &Arc<Self>,
-        deployment: &Deployment,
-        seen: &[Seen],
-    ) -> Result<(), EngineError> {
-        let name = &deployment.template.name;
-        let scales = |one: &Seen| {
-            let rule = deployment.template.groups.get(&one.group).and_then(|group| group.scaling.as_ref());
-            one.state == State::Up && rule.is_some_and(|rule| rule.metric.is_of_machines())
-        };
-        let heard: Vec<B256> = seen.iter().filter(|one| scales(one)).map(|one| one.lease).collect();
-        self.meters.lock().gauges.retain(|lease, gauge| gauge.deployment != *name || heard.contains(lease));
-        heard.into_iter().for_each(|lease| self.listen(name, lease));
-        for (group, found) in &deployment.template.groups {
-            if let Some(rule) = &found.scaling {
-                self.scale_group(deployment, group, rule, seen).await?;
-            }
-        }
-        Ok(())
-    }
-
-    fn listen(self: &Arc<Self>, deployment: &str, lease: B256) {
-        let mut meters = self.meters.lock();
-        if meters.gauges.contains_key(&lease) {
-            return;
-        }
-        let (buyer, load) = (Arc::clone(&self.buyer), Arc::<parking_lot::Mutex<Load>>::default());
-        let said = Arc::clone(&load);
-        let task = tokio::spawn(async move {
-            loop {
-                if let Err(error) = gauge(&buyer, lease, |reading| said.lock().now = Some(reading)).await {
-                    tracing::debug!(%lease, %error, "not known how much a machine does");
-                }
-                // A new session may be of a machine that has started anew.
-                *said.lock() = Load::default();
-                sleep(PAUSE).await;
-            }
-        });
-        let gauge = Gauge { deployment: deployment.to_owned(), load, task: task.abort_handle() };
-        meters.gauges.insert(lease, gauge);
-    }
-
-    async fn scale_group(
-        &self,
-        deployment: &Deployment,
-        group: &str,
-        rule: &Scaling,
-        seen: &[Seen],
-    ) -> Result<(), EngineError> {
-        let Some(found) = deployment.template.groups.get(group) else { return Ok(()) };
-        let key = (deployment.template.name.clone(), group.to_owned());
-        let there: Vec<&Seen> = seen.iter().filter(|one| one.group == group).collect();
-        let is_changing = there.iter().any(|one| one.state != State::Up);
-        let elapsed = {
-            let mut meters = self.meters.lock();
-            let fresh = || Periods { begun: Instant::now(), averages: Vec::new() };
-            let periods = meters.periods.entry(key.clone()).or_insert_with(fresh);
-            if is_changing {
-                // What it does without the machine that is on its way says nothing.
-                *periods = fresh();
-            }
-            periods.begun.elapsed()
-        };
-        if elapsed >= Duration::from_secs(rule.period_seconds.into()) {
-            let average = match &rule.metric {
-                Metric::Query { group, port, path } => self.ask_metric(seen, group, *port, path).await,
-                Metric::Alarm { region, name } => self.ask_alarm(region, name).await,
-                metric => Ok(self.average(&there, metric, elapsed)),
-            };
-            self.note_average(&key, average.as_ref().ok().copied().flatten());
-            average?;
-        }
-        let now = self.core.now();
-        let before = wanted(deployment, group);
-        let changed_at = deployment.wanted.get(group).map_or(0, |wanted| wanted.changed_at);
-        let averages =
-            self.meters.lock().periods.get(&key).map(|one| one.averages.clone()).unwrap_or_default();
-        let state = Now { now, wanted: before, averages: &averages, changed_at };
-        let machines = rule.wanted(&found.instances, &state);
-        if machines == before {
-            return Ok(());
-        }
-        self.meters.lock().periods.remove(&key);
-        let last =
-            averages.last().map(|average| format!(", {} {average:.0}", rule.metric)).unwrap_or_default();
-        let text = format!("{group}: from {before} to {machines} machines{last}");
-        tracing::info!(deployment = key.0, "{text}");
-        self.core.store.update::<Deployment>(key.0.as_bytes(), |deployment| {
-            deployment.wanted.insert(group.to_owned(), Wanted { machines, changed_at: now });
-            deployment.note(now, text);
-        })?;
-        Ok(())
+impl Periods {
+    fn new() -> Self {
+        Self { begun: Instant::now(), averages: Vec::new() }
     }
 
     /// Ends a period. One without a number is none: what follows it is not consecutive.
-    fn note_average(&self, key: &(String, String), average: Option<f64>) {
-        let mut meters = self.meters.lock();
-        let Some(periods) = meters.periods.get_mut(key) else { return };
-        periods.begun = Instant::now();
+    fn end(&mut self, average: Option<f64>) {
+        self.begun = Instant::now();
         match average {
-            Some(average) => periods.averages.push(average),
-            None => periods.averages.clear(),
+            Some(average) => self.averages.push(average),
+            None => self.averages.clear(),
         }
-        let old = periods.averages.len().saturating_sub(MOST_AVERAGES);
-        periods.averages.drain(..old);
+        self.averages.drain(..self.averages.len().saturating_sub(MOST_AVERAGES));
     }
+}
 
-    /// Over those machines that have said something.
-    fn average(&self, there: &[&Seen], metric: &Metric, period: Duration) -> Option<f64> {
-        let meters = self.meters.lock();
-        let gauges = there.iter().filter_map(|one| meters.gauges.get(&one.lease));
-        let loads = gauges.filter_map(|gauge| gauge.load.lock().average(metric, period.as_secs_f64()));
-        let loads: Vec<f64> = loads.collect();
-        let count = u32::try_from(loads.len()).ok().filter(|count| *count > 0)?;
-        Some(loads.iter().sum::<f64>() / f64::from(count))
-    }
+/// Scales the groups of one deployment.
+#[derive(Default)]
+pub(super) struct Scaler {
+    gauges: HashMap<B256, Gauge>,
+    /// By group.
+    periods: HashMap<String, Periods>,
+}
 
-    /// Asks a Prometheus server in a machine of the deployment.
-    async fn ask_metric(
-        &self,
+impl Scaler {
+    /// Changes how many machines each group is to have, by its rule.
+    pub(super) async fn scale(
+        &mut self,
+        buyer: &Arc<Buyer>,
+        alarms: Option<&dyn Alarms>,
+        observed: &Observed<'_>,
         seen: &[Seen],
-        group: &str,
-        port: u16,
-        path: &str,
-    ) -> Result<Option<f64>, EngineError> {
-        let Some(server) = seen.iter().find(|one| one.group == group && one.state == State::Up) else {
-            return Ok(None);
+    ) -> Result<(), EngineError> {
+        let deployment = observed.deployment;
+        if deployment.ending {
+            *self = Self::default();
+            return Ok(());
+        }
+        let is_measured = |one: &&Seen| {
+            let rule = deployment.template.groups.get(&one.group).and_then(|group| group.scaling.as_ref());
+            one.state == State::Up && rule.is_some_and(|rule| rule.metric.is_of_machines())
         };
-        let mut stream = self.buyer.connect(server.lease, port).await?;
-        let exchange = async {
-            // HTTP/1.0: the answer comes in one piece and ends with the connection.
-            let request =
-                format!("GET {path} HTTP/1.0\r\nhost: {group}:{port}\r\naccept: application/json\r\n\r\n");
-            stream.write_all(request.as_bytes()).await?;
-            stream.flush().await?;
-            let mut answer = Vec::new();
-            stream.take(MOST_ANSWERED).read_to_end(&mut answer).await?;
-            std::io::Result::Ok(answer)
-        };
-        let why = match timeout(QUERY_LIMIT, exchange).await {
-            Ok(Ok(answer)) => match number_in(&answer) {
-                Some(number) => return Ok(Some(number)),
-                None => {
-                    "its answer has not one number: write a query that gives one, such as sum(…)".to_owned()
-                }
-            },
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {} s", QUERY_LIMIT.as_secs()),
-        };
-        Err(DeploymentError::Metric { group: group.to_owned(), port, why }.into())
+        let measured: Vec<B256> = seen.iter().filter(is_measured).map(|one| one.lease).collect();
+        self.gauges.retain(|lease, _| measured.contains(lease));
+        for lease in measured {
+            self.gauges.entry(lease).or_insert_with(|| Gauge::start(Arc::clone(buyer), lease));
+        }
+        for (name, group) in &deployment.template.groups {
+            let Some(rule) = &group.scaling else { continue };
+            let there: Vec<&Seen> = seen.iter().filter(|one| one.group == *name).collect();
+            let periods = self.periods.entry(name.clone()).or_insert_with(Periods::new);
+            // What it does without the machine that is on its way says nothing.
+            if there.iter().any(|one| one.state != State::Up) {
+                *periods = Periods::new();
+            }
+            let elapsed = periods.begun.elapsed();
+            if elapsed >= Duration::from_secs(rule.period_seconds.into()) {
+                let average = match &rule.metric {
+                    Metric::Query { group, port, path } => ask_metric(buyer, seen, group, *port, path).await,
+                    Metric::Alarm { region, name } => ask_alarm(alarms, region, name).await,
+                    metric => Ok(average(&self.gauges, &there, metric, elapsed)),
+                };
+                periods.end(average.as_ref().ok().copied().flatten());
+                average?;
+            }
+            let now = observed.core.now();
+            let before = wanted(deployment, name);
+            let changed_at = deployment.wanted.get(name).map_or(0, |wanted| wanted.changed_at);
+            let machines = rule.wanted(
+                &group.instances,
+                &Now { now, wanted: before, averages: &periods.averages, changed_at },
+            );
+            if machines != before {
+                let last = periods.averages.last().map(|average| format!(", {} {average:.0}", rule.metric));
+                let text =
+                    format!("{name}: from {before} to {machines} machines{}", last.unwrap_or_default());
+                self.periods.remove(name);
+                tracing::info!(deployment = observed.name(), "{text}");
+                observed.update(|deployment| {
+                    deployment.wanted.insert(name.clone(), Wanted { machines, changed_at: now });
+                    deployment.note(now, text);
+                })?;
+            }
+        }
+        Ok(())
     }
+}
+
+/// Over those machines that have said something.
+fn average(gauges: &HashMap<B256, Gauge>, there: &[&Seen], metric: &Metric, period: Duration) -> Option<f64> {
+    let gauges = there.iter().filter_map(|one| gauges.get(&one.lease));
+    let loads: Vec<f64> =
+        gauges.filter_map(|it| it.load.lock().average(metric, period.as_secs_f64())).collect();
+    let count = u32::try_from(loads.len()).ok().filter(|count| *count > 0)?;
+    Some(loads.iter().sum::<f64>() / f64::from(count))
+}
+
+async fn ask_alarm(
+    alarms: Option<&dyn Alarms>,
+    region: &str,
+    alarm: &str,
+) -> Result<Option<f64>, EngineError> {
+    let failed = |why| DeploymentError::Alarm { region: region.to_owned(), alarm: alarm.to_owned(), why };
+    let alarms = alarms.ok_or_else(|| failed("this node cannot read CloudWatch".into()))?;
+    Ok(alarms.value(region, alarm).await.map_err(failed)?)
+}
+
+/// Asks a Prometheus server in a machine of the deployment.
+async fn ask_metric(
+    buyer: &Buyer,
+    seen: &[Seen],
+    group: &str,
+    port: u16,
+    path: &str,
+) -> Result<Option<f64>, EngineError> {
+    let Some(server) = seen.iter().find(|one| one.group == group && one.state == State::Up) else {
+        return Ok(None);
+    };
+    let mut stream = buyer.connect(server.lease, port).await?;
+    let exchange = async {
+        // HTTP/1.0: the answer comes in one piece and ends with the connection.
+        let request =
+            format!("GET {path} HTTP/1.0\r\nhost: {group}:{port}\r\naccept: application/json\r\n\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        stream.flush().await?;
+        let mut answer = Vec::new();
+        stream.take(MOST_ANSWERED).read_to_end(&mut answer).await?;
+        std::io::Result::Ok(answer)
+    };
+    let number = match timeout(QUERY_LIMIT, exchange).await {
+        Ok(Ok(answer)) => number_in(&answer).ok_or(MetricError::NoNumber),
+        Ok(Err(error)) => Err(MetricError::Io(error)),
+        Err(_) => Err(MetricError::Silent(QUERY_LIMIT.as_secs())),
+    };
+    Ok(Some(number.map_err(|why| DeploymentError::Metric { group: group.to_owned(), port, why })?))
 }
 
 /// The number in an answer of Prometheus' HTTP API: a scalar, or a vector of one.

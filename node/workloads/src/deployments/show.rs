@@ -3,46 +3,22 @@
 use std::collections::{BTreeMap, HashMap};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_base::phase::BuyerPhase;
 use sublet_core::EngineError;
 use sublet_infra::budget::Spending;
-use sublet_market::LeaseState;
-use sublet_store::{Deployment, Purchase};
+use sublet_store::Deployment;
 
 use super::{
-    Deployments,
-    buy::said,
-    decide::{self, Seen, Step, to_run},
-    sight::Known,
+    Deployments, MachineState,
+    decide::{is_current, to_run},
+    observed::{Machine, Observed},
+    plan::too_dear,
     unknown,
 };
 
 /// A place that has no provider for longer is a problem, seconds.
 const FOUND_WITHIN: u64 = 30;
-
-/// How far a machine is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MachineState {
-    /// Its bid looks for a provider.
-    Looking,
-    /// A provider has it, and it does not answer yet.
-    Starting,
-    /// It has answered.
-    Up,
-    /// Its lease is ending.
-    Leaving,
-}
-
-impl From<decide::State> for MachineState {
-    fn from(state: decide::State) -> Self {
-        match state {
-            decide::State::Looking => Self::Looking,
-            decide::State::Starting => Self::Starting,
-            decide::State::Up => Self::Up,
-            decide::State::Leaving => Self::Leaving,
-        }
-    }
-}
 
 /// A machine of a deployment.
 #[derive(Debug, Clone)]
@@ -94,7 +70,7 @@ impl Deployments {
     /// # Errors
     /// The store cannot be read.
     pub fn all(&self) -> Result<Vec<Status>, EngineError> {
-        self.core.store.all::<Deployment>()?.into_iter().map(|deployment| self.status(deployment)).collect()
+        self.buyer.core().store.all()?.into_iter().map(|deployment| self.status(deployment)).collect()
     }
 
     /// One deployment.
@@ -102,87 +78,95 @@ impl Deployments {
     /// # Errors
     /// There is none of that name.
     pub fn one(&self, name: &str) -> Result<Status, EngineError> {
-        let deployment = self.core.store.get::<Deployment>(name.as_bytes())?.ok_or_else(|| unknown(name))?;
-        self.status(deployment)
+        self.status(self.buyer.core().store.get(name.as_bytes())?.ok_or_else(|| unknown(name))?)
     }
 
     pub(super) fn status(&self, deployment: Deployment) -> Result<Status, EngineError> {
         let template = &deployment.template;
-        let known = self.known(&template.name)?;
-        let mut machines: Vec<ShownMachine> = known.iter().map(|one| self.shown(&deployment, one)).collect();
+        let observed = Observed::read(&self.buyer, &deployment)?;
+        let mut machines: Vec<_> = observed.machines.iter().map(|one| shown(&deployment, one)).collect();
         machines.sort_by(|one, other| (&one.group, one.number).cmp(&(&other.group, other.number)));
         let outputs = template.outputs.iter().map(|(name, text)| {
-            (name.clone(), text.render(|group, attribute| said(template, &known, group, attribute)))
+            (name.clone(), text.render(|group, attribute| observed.attribute(group, attribute)))
         });
         Ok(Status {
             wanted: template.groups.keys().map(|group| (group.clone(), to_run(&deployment, group))).collect(),
             machines,
-            spending: self.spending_without(&deployment, &known, None)?,
+            spending: observed.spending_without(None)?,
             outputs: outputs.collect(),
-            trouble: self.trouble(&template.name, &known),
-            now: self.core.now(),
+            trouble: self.conditions.problem(&observed),
+            now: observed.core.now(),
             deployment,
         })
     }
+}
 
-    fn shown(&self, deployment: &Deployment, one: &Known) -> ShownMachine {
-        let template = &deployment.template;
-        let seen = self.seen(deployment, one, &HashMap::new());
-        let Purchase { bid, accept, .. } = &one.purchase;
-        let is_current =
-            template.groups.get(&seen.group).is_some_and(|group| decide::is_current(seen.revision, group));
-        let active = one.lease.as_ref().filter(|lease| lease.view.state == LeaseState::Active);
-        let declined = || {
-            let last = one.purchase.declines.last().filter(|_| one.purchase.phase == BuyerPhase::Seeking)?;
-            Some(format!("{} declined: {}", last.provider, last.detail))
-        };
-        ShownMachine {
-            host_name: one.purchase.manifest.hostname.clone().unwrap_or_default(),
-            group: seen.group,
-            number: seen.number,
-            lease: seen.lease,
-            state: seen.state.into(),
-            is_current,
-            paid_until: active.map(|lease| lease.view.funded_until.into()),
-            provider: seen.provider,
-            rate: accept.as_ref().map_or(bid.order.max_rate, |accept| accept.order.rate),
-            trouble: one
-                .purchase
-                .trouble
-                .clone()
-                .or_else(declined)
-                .or_else(|| super::plan::too_dear(one, template.groups.get(&one.machine.group)?)),
+fn shown(deployment: &Deployment, machine: &Machine) -> ShownMachine {
+    let Machine { record, purchase, .. } = machine;
+    let group = deployment.template.groups.get(&record.group);
+    let decline = purchase.declines.last().filter(|_| purchase.phase == BuyerPhase::Seeking);
+    let declined = decline.map(|last| format!("{} declined: {}", last.provider, last.detail));
+    ShownMachine {
+        host_name: purchase.manifest.hostname.clone().unwrap_or_default(),
+        group: record.group.clone(),
+        number: record.number,
+        lease: record.lease,
+        state: machine.state,
+        is_current: group.is_some_and(|group| is_current(record.revision, group)),
+        paid_until: machine.active().map(|view| view.funded_until.into()),
+        provider: machine.provider(),
+        rate: purchase.accept.as_ref().map_or(purchase.bid.order.max_rate, |accept| accept.order.rate),
+        trouble: purchase.trouble.clone().or(declined).or_else(|| too_dear(machine, group?)),
+    }
+}
+
+/// What keeps deployments from being as they should, by their names.
+#[derive(Default)]
+pub(super) struct Conditions {
+    /// Of the last pass.
+    errors: Mutex<HashMap<String, String>>,
+    /// A place that has no provider, and since when one has had none, in chain time.
+    vacancies: Mutex<HashMap<String, (String, u64)>>,
+}
+
+impl Conditions {
+    /// Logs an error that is new.
+    pub(super) fn set_error(&self, name: &str, error: Option<&EngineError>) {
+        let mut errors = self.errors.lock();
+        let before = errors.remove(name);
+        let Some(error) = error.map(ToString::to_string) else { return };
+        if before.as_ref() != Some(&error) {
+            tracing::warn!(deployment = name, %error, "the deployment is not as it should be");
         }
+        errors.insert(name.to_owned(), error);
     }
 
-    /// Records since when a deployment has had a place without a provider.
-    pub(super) fn note_vacancy(&self, deployment: &Deployment, seen: &[Seen], steps: &[Step]) {
-        let template = &deployment.template;
-        let looking =
-            seen.iter().filter(|one| one.state == decide::State::Looking).map(|one| (&one.group, one.number));
-        let empty = steps.iter().filter_map(|step| match step {
-            Step::Buy { group, number, .. } => Some((group, *number)),
-            _ => None,
-        });
+    /// `host` is a place without a provider, if there is one.
+    pub(super) fn set_vacancy(&self, name: &str, host: Option<String>, now: u64) {
         let mut vacancies = self.vacancies.lock();
-        let since = vacancies.remove(&template.name).map_or_else(|| self.core.now(), |(_, since)| since);
-        if let Some((group, number)) = looking.chain(empty).next() {
-            vacancies.insert(template.name.clone(), (template.host_name(group, number), since));
-        }
+        let since = vacancies.remove(name).map_or(now, |(_, since)| since);
+        vacancies.extend(host.map(|host| (name.to_owned(), (host, since))));
+    }
+
+    pub(super) fn clear(&self, name: &str) {
+        self.errors.lock().remove(name);
+        self.vacancies.lock().remove(name);
     }
 
     /// Why a deployment is not as its file says: a step that failed, a machine that is down, or a place that nobody fills.
-    fn trouble(&self, name: &str, known: &[Known]) -> Option<String> {
-        let failed = self.troubles.lock().get(name).cloned();
-        let serving = known.iter().filter(|one| one.purchase.reached && !one.machine.released);
-        let mut down = serving.filter(|one| self.buyer.machine_warning(one.machine.lease).is_some());
+    fn problem(&self, observed: &Observed<'_>) -> Option<String> {
+        let Observed { buyer, core, machines, .. } = observed;
+        let failed = self.errors.lock().get(observed.name()).cloned();
+        let serving = machines.iter().filter(|one| one.purchase.reached && !one.record.released);
+        let mut down = serving.filter(|one| buyer.machine_warning(one.record.lease).is_some());
         let down = down
             .find_map(|one| Some(format!("{}: {}", one.purchase.called(), one.purchase.trouble.as_ref()?)));
         failed.or(down).or_else(|| {
-            let (now, vacancy) = (self.core.now(), self.vacancies.lock().get(name).cloned());
+            let now = core.now();
+            let vacancy = self.vacancies.lock().get(observed.name()).cloned();
             let (host, _) = vacancy.filter(|(_, since)| now >= since.saturating_add(FOUND_WITHIN))?;
             let Some(bid) =
-                known.iter().map(|one| &one.purchase).find(|one| one.phase == BuyerPhase::Seeking)
+                machines.iter().map(|one| &one.purchase).find(|one| one.phase == BuyerPhase::Seeking)
             else {
                 return Some(format!(
                     "{host} has no machine: it waits for the chain, or for another machine's address"
@@ -191,7 +175,7 @@ impl Deployments {
             let why = bid
                 .declines
                 .last()
-                .map_or_else(|| self.buyer.explain(bid, now).to_string(), |no| no.detail.clone());
+                .map_or_else(|| buyer.explain(bid, now).to_string(), |no| no.detail.clone());
             Some(format!("{}: no provider takes its bid: {why}", bid.called()))
         })
     }

@@ -1,12 +1,16 @@
 //! The loop of one function: tell the gateway its replicas, hear its load, and resize the deployment.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use sublet_core::EngineError;
 use sublet_infra::Instances;
 use sublet_market::function::{Load, MAX_REPLICAS, ReplicaSet};
+use sublet_runtime::Reconciler;
 use sublet_store::{Function, FunctionReplica, ReplicaPhase};
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use super::{
     Functions, Observed,
@@ -35,38 +39,45 @@ pub(super) struct Controller {
     failing_since: Option<Instant>,
     /// Since when the deployment has had a problem and no machine.
     stuck_since: Option<Instant>,
+    changed: watch::Receiver<()>,
+}
+
+impl Reconciler for Controller {
+    type Error = Infallible;
+
+    /// A failure becomes the function's problem.
+    async fn pass(&mut self) -> Result<(), Infallible> {
+        self.changed.mark_unchanged();
+        let failed =
+            |error: EngineError| Observed { problem: Some(error.to_string()), ..Observed::default() };
+        let observed = Box::pin(self.step()).await.unwrap_or_else(failed);
+        self.service.observed.send_modify(|all| drop(all.insert(self.name.clone(), observed)));
+        Ok(())
+    }
+
+    async fn trigger(&mut self) {
+        sleep(PAUSE).await;
+        let is_idle = self.service.observed.borrow().get(&self.name).is_some_and(|it| it.is_idle);
+        if is_idle && let Ok(gateway) = Gateway::of(&self.service.buyer, &self.name) {
+            tokio::select! {
+                biased;
+                _ = self.changed.changed() => {}
+                () = gateway.await_request() => {}
+            }
+        }
+    }
 }
 
 impl Controller {
     pub(super) fn new(service: Arc<Functions>, name: String) -> Self {
         Self {
             replicas: Replicas::new(Arc::clone(&service)),
+            changed: service.changed.subscribe(),
             service,
             name,
             scaler: None,
             failing_since: None,
             stuck_since: None,
-        }
-    }
-
-    /// Runs until it is dropped. A failure becomes the function's problem.
-    pub(super) async fn run(mut self) {
-        let service = Arc::clone(&self.service);
-        loop {
-            let changed = service.changed.notified();
-            let observed = Box::pin(self.step())
-                .await
-                .unwrap_or_else(|error| Observed { problem: Some(error.to_string()), ..Observed::default() });
-            let gateway = Gateway::of(&service.buyer, &self.name).ok().filter(|_| observed.is_idle);
-            service.observed.send_modify(|all| drop(all.insert(self.name.clone(), observed)));
-            sleep(PAUSE).await;
-            if let Some(gateway) = gateway {
-                tokio::select! {
-                    biased;
-                    () = changed => {}
-                    () = gateway.await_request() => {}
-                }
-            }
         }
     }
 

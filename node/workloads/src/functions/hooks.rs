@@ -4,6 +4,7 @@ use sublet_buyer::hooks::BuyerHook;
 use sublet_core::EngineError;
 use sublet_store::{Ending, FunctionReplica, Purchase, ReplicaPhase, Store};
 
+/// Delays the close of a replica until its gateway has drained it.
 pub struct FunctionHook(pub Store);
 
 impl BuyerHook for FunctionHook {

@@ -24,10 +24,7 @@ use sublet_market::{TradeTerms, amount::format_at_least};
 use sublet_network::addresses::Addresses;
 use sublet_runtime::Runner;
 use sublet_store::{Deployment, Function, FunctionReplica, FunctionSettings, PublicAddress};
-use tokio::{
-    sync::{Notify, watch},
-    time::timeout,
-};
+use tokio::{sync::watch, time::timeout};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 pub use self::order::NewFunction;
@@ -85,7 +82,7 @@ pub struct Functions {
     bundles: Bundles,
     observed: watch::Sender<BTreeMap<String, Observed>>,
     /// Ends the controllers' waits.
-    changed: Notify,
+    changed: watch::Sender<()>,
     /// Held while a function's address, bundle, record and deployment are created or removed together.
     changing: tokio::sync::Mutex<()>,
     /// Keeps a record and its deployment's document from being read at different revisions.
@@ -108,7 +105,7 @@ impl Functions {
             deployments,
             bundles: Bundles::kept_in(home, home.functions()),
             observed: watch::Sender::default(),
-            changed: Notify::new(),
+            changed: watch::Sender::default(),
             changing: tokio::sync::Mutex::default(),
             writing: Mutex::default(),
         })
@@ -116,14 +113,17 @@ impl Functions {
 
     /// Runs a controller for each function until `stop`. It ends early, which stops the node, if one of them panics.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (mut runner, mut controllers) = (Runner::every(PASS_INTERVAL, &stop), BTreeMap::new());
-        while runner.next().await && !controllers.values().any(AbortOnDropHandle::is_finished) {
-            if let Ok(_changing) = self.changing.try_lock()
-                && let Err(error) = self.pass(&mut controllers)
-            {
-                tracing::warn!(%error, "a pass over the functions failed; the next one tries again");
+        let stop = stop.child_token();
+        let mut controllers = BTreeMap::new();
+        let pass = || {
+            if controllers.values().any(AbortOnDropHandle::is_finished) {
+                stop.cancel();
             }
-        }
+            std::future::ready(
+                self.changing.try_lock().map_or(Ok(()), |_changing| self.pass(&mut controllers)),
+            )
+        };
+        Runner::every(PASS_INTERVAL, &stop).run("the functions", pass).await;
     }
 
     fn pass(
@@ -134,9 +134,12 @@ impl Functions {
         for Function { name, .. } in store.all()? {
             if store.get::<Deployment>(name.as_bytes())?.is_some_and(|it| it.is_pool) {
                 let start = |name: &String| {
-                    AbortOnDropHandle::new(tokio::spawn(
-                        Controller::new(Arc::clone(self), name.clone()).run(),
-                    ))
+                    let controller = Controller::new(Arc::clone(self), name.clone());
+                    // Dropping its handle ends it.
+                    let run = async {
+                        Runner::on_demand(&CancellationToken::new()).run("a function", controller).await
+                    };
+                    AbortOnDropHandle::new(tokio::spawn(run))
                 };
                 controllers.entry(name).or_insert_with_key(start);
                 continue;
@@ -240,7 +243,7 @@ impl Functions {
 
     /// Waits until the gateway has heard of a change. Until then it may turn requests away for a fault that is mended.
     async fn announce(&self, name: &str, revision: B256) -> Result<FunctionStatus, EngineError> {
-        self.changed.notify_waiters();
+        self.changed.send_replace(());
         let mut observed = self.observed.subscribe();
         let _ = timeout(
             TOLD_WITHIN,
@@ -282,7 +285,7 @@ impl Functions {
         if !status.deployment.deployment.ending {
             status.deployment.deployment = self.deployments.destroy(name)?;
         }
-        self.changed.notify_waiters();
+        self.changed.send_replace(());
         Ok(status)
     }
 

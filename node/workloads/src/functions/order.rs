@@ -1,12 +1,10 @@
 //! Checks an order for a function, and makes its deployment's document.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use alloy_primitives::B256;
 use sublet_buyer::NewBid;
-use sublet_infra::{
-    Budget, Extras, Group, Instances, Prefer, ReadOptions, Reading, Restart, Template, model::Machine,
-};
+use sublet_infra::{Budget, Extras, Instances, ReadOptions, Reading, model::Machine};
 use sublet_market::{
     MachineSpec, Traits,
     function::{CONCURRENCY, HOLD_SECONDS, MAX_MACHINES},
@@ -17,6 +15,7 @@ use sublet_market::{
 use sublet_store::FunctionSettings;
 
 use super::error::FunctionError;
+use crate::deployments::{empty_template, plain_group};
 
 /// The only group of a function's deployment.
 pub(super) const GROUP: &str = "fn";
@@ -97,38 +96,22 @@ impl NewFunction {
         self.check()?;
         let NewBid { terms, machine, policy, .. } = &self.bid;
         let traits = Traits::new(terms.traits.iter().filter(|it| *it != image_trait(&machine.image)));
-        let group = Group {
-            machine: Machine {
-                unit: sublet_buyer::units::whole(terms),
-                image: machine.image.clone(),
-                traits: traits.map_err(|error| FunctionError::Machine { why: error.to_string() })?,
-                user_data: None,
-                environment: BTreeMap::new(),
-                ports: vec![self.settings.port],
-                udp_ports: Vec::new(),
-                ssh_keys: Vec::new(),
-            },
-            instances: Instances { min: self.min, max: self.max, start: self.min },
-            max_rate: terms.max_rate,
-            lease_seconds: terms.duration,
-            min_points: terms.min_points,
-            restart: Restart::Always,
-            after: BTreeSet::new(),
-            spread: None,
-            prefer: Prefer::Cheapest,
-            scaling: None,
-            at_once: 1,
-            saving_percent: None,
-            migrates: false,
+        let machine = Machine {
+            unit: sublet_buyer::units::whole(terms),
+            image: machine.image.clone(),
+            traits: traits.map_err(|error| FunctionError::Machine { why: error.to_string() })?,
+            user_data: None,
+            environment: BTreeMap::new(),
+            ports: vec![self.settings.port],
+            udp_ports: Vec::new(),
+            ssh_keys: Vec::new(),
         };
-        let template = Template {
-            name: self.name.clone(),
-            description: format!("the function {}", self.name),
-            groups: [(GROUP.to_owned(), group)].into(),
-            budget: self.budget,
-            apart: Vec::new(),
-            outputs: BTreeMap::new(),
-        };
+        let mut group = plain_group(machine, terms.max_rate, terms.duration, terms.min_points);
+        group.instances = Instances { min: self.min, max: self.max, start: self.min };
+        let mut template = empty_template(&self.name);
+        template.description = format!("the function {}", self.name);
+        template.groups.insert(GROUP.to_owned(), group);
+        template.budget = self.budget;
         let mut extras = Extras::default();
         extras.set_providers(GROUP, policy);
         Reading::of(&template.to_yaml_with(&extras), &ReadOptions::new(Some(&self.name), &BTreeMap::new()))

@@ -6,7 +6,10 @@ use std::{
 };
 
 use sublet_core::error::{Kind, ServiceError};
-use sublet_market::amount::{format_about, format_rate};
+use sublet_market::{
+    amount::{format_about, format_rate},
+    text::clean,
+};
 
 /// Why a job cannot be started, changed or continued.
 #[derive(Debug, thiserror::Error)]
@@ -98,4 +101,26 @@ impl ServiceError for JobError {
             _ => Kind::Invalid,
         }
     }
+}
+
+/// Why a run of a task has failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RunError {
+    #[error("it exited with code 127, which usually means that a program was not found")]
+    NotFound,
+    #[error("it exited with code {0}")]
+    Exit(u8),
+    /// One of the reasons of the agent's protocol.
+    #[error("{0}")]
+    Stopped(&'static str),
+    #[error("{}", clean(&format!("its output is refused: {error}")))]
+    Refused { error: io::Error },
+    #[error("it wrote nothing to {{out}}")]
+    NoOutput,
+    #[error("it wrote {entry:?}, which does not begin with {{out}} and a separator")]
+    Stray { entry: String },
+    #[error("it wrote {entry:?}, which is named for another task: write into a folder {{out}}")]
+    Foreign { entry: String },
+    #[error(transparent)]
+    InTheWay(JobError),
 }

@@ -3,11 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
+use sublet_fleet::{
+    State,
+    avoid::{self, Fault},
+};
 use sublet_market::text::clean;
 use sublet_store::{Job, JobMachine};
 
 use super::{
-    leases::{Lease, Stage},
+    leases::{Lease, is_accepted},
     scheduler::Scheduler,
     sizing::Candidate,
     worker::Worker,
@@ -40,33 +44,36 @@ pub(super) enum Exit {
 }
 
 pub(super) fn exit_of(scheduler: &Scheduler, lease: &Lease, time: u64, job: &Job) -> Option<Exit> {
-    let (worker, now) = (scheduler.workers().get(&lease.machine.lease)?, scheduler.now);
-    let failure = |otherwise: &str| {
-        clean(lease.failure.as_deref().or(worker.last_error.as_deref()).unwrap_or(otherwise))
-    };
+    let (worker, now) = (scheduler.workers().get(&lease.record.lease)?, scheduler.now);
+    let purchase = &lease.purchase;
+    let decline = purchase.declines.last().filter(|_| lease.settled().is_none());
+    let cause = purchase.failure.as_deref().or(decline.map(|it| it.detail.as_str()));
+    let failure = |otherwise: &str| clean(cause.or(worker.last_error.as_deref()).unwrap_or(otherwise));
+    // Whether it became a lease that its buyer has not closed of their own will.
+    let is_wanted = lease.settled().is_some() && (purchase.ending.is_none() || purchase.failure.is_some());
     let is_idle = worker.attempts.is_empty()
         && now - worker.needed_at >= IDLE_LIMIT
         && scheduler.task_for(worker).is_none();
-    Some(match lease.stage {
-        Stage::Accepted => return None,
-        _ if lease.machine.revision != job.revision => Exit::Unneeded,
+    Some(match lease.state {
+        _ if is_accepted(lease) => return None,
+        _ if lease.record.revision != job.revision => Exit::Unneeded,
         _ if !scheduler.tally.progress.is_running() || scheduler.tally.avoids(worker.provider) => {
             Exit::Unneeded
         }
         _ if lease.has_run_out => Exit::RunOut,
-        Stage::Closing | Stage::Over if lease.is_wanted => Exit::Failed(failure("its lease has ended")),
-        Stage::Closing | Stage::Over => Exit::Unneeded,
-        Stage::Bidding if lease.failure.is_some() && time > lease.machine.bid_at + DECLINE_LIMIT => {
+        State::Leaving if is_wanted => Exit::Failed(failure("its lease has ended")),
+        State::Leaving => Exit::Unneeded,
+        State::Looking if cause.is_some() && time > lease.record.bid_at + DECLINE_LIMIT => {
             Exit::Declined(failure(""))
         }
-        Stage::Bidding if time > lease.machine.bid_at + BID_LIMIT => {
+        State::Looking if time > lease.record.bid_at + BID_LIMIT => {
             Exit::Declined(failure("it did not answer"))
         }
         _ if worker.silence(now) >= SILENCE_LIMIT || (is_idle && worker.is_silent(now)) => {
             Exit::Failed(failure("it does not answer"))
         }
         // Its provider earns the notice of each close.
-        _ if is_idle && lease.machine.has_notice => {
+        _ if is_idle && lease.record.has_notice => {
             Exit::Failed("its provider has asked for it to leave".to_owned())
         }
         _ if is_idle => Exit::Unneeded,
@@ -89,6 +96,8 @@ fn defect(worker: &Worker, now: u64, timeout: u32) -> Option<&str> {
 pub(super) struct Setbacks {
     /// Until when providers are not asked.
     resting: BTreeMap<Address, u64>,
+    /// The providers that are asked last, as by every fleet.
+    failed: Vec<(Address, u64)>,
     /// How often each provider has declined since it last accepted, and when.
     declines: BTreeMap<Address, (u32, u64)>,
     /// The provider of each machine that has failed before its first result, since another has last delivered one.
@@ -102,11 +111,17 @@ impl Setbacks {
     }
 
     /// How many times in a row a provider has declined lately.
-    pub(super) fn declines_of(&self, provider: Address, time: u64) -> u32 {
+    fn declines_of(&self, provider: Address, time: u64) -> u32 {
         self.declines
             .get(&provider)
             .filter(|(_, at)| time < at + REMEMBER_DECLINES)
             .map_or(0, |(count, _)| *count)
+    }
+
+    /// See [`Candidate::reluctance`]. One decline may be chance.
+    pub(super) fn reluctance_of(&self, provider: Address, time: u64) -> u32 {
+        let has_failed = avoid::current(self.failed.iter().copied(), time).contains(&provider);
+        self.declines_of(provider, time).saturating_sub(1) + u32::from(has_failed)
     }
 
     pub(super) fn note_accepted(&mut self, provider: Address) {
@@ -152,6 +167,7 @@ impl Setbacks {
                 if works_elsewhere && !self.is_resting(provider, time) {
                     scheduler.tally.blame(provider);
                 }
+                avoid::record(&mut self.failed, [(provider, Fault::Failed)], time);
                 self.false_starts
                     .extend(worker.filter(|it| !it.has_delivered && !it.is_inherited).map(|_| provider));
                 (format!("a machine has failed: {why}"), AVOID_FAILED)

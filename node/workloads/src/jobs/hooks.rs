@@ -1,12 +1,13 @@
 //! How jobs take part in the buyer's decisions.
 
 use alloy_primitives::B256;
-use sublet_buyer::hooks::{BuyerHook, Claim};
+use sublet_buyer::hooks::BuyerHook;
 use sublet_core::EngineError;
-use sublet_store::{Job, JobHalt, JobMachine, Store, StoreError};
+use sublet_store::{Job, JobHalt, JobMachine, Store};
 
 use super::error::JobError;
 
+/// Pauses the jobs of a restored home, and notes which of their machines must leave.
 pub struct JobHook(pub Store);
 
 impl BuyerHook for JobHook {
@@ -21,14 +22,5 @@ impl BuyerHook for JobHook {
 
     fn on_notice(&self, lease: B256) -> Result<(), EngineError> {
         Ok(self.0.update::<JobMachine>(lease.as_slice(), |machine| machine.has_notice = true).map(drop)?)
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct MachineClaim(pub(super) JobMachine);
-
-impl Claim for MachineClaim {
-    fn record(&self, store: &Store, lease: B256) -> Result<(), StoreError> {
-        store.put(&JobMachine { lease, ..self.0.clone() })
     }
 }

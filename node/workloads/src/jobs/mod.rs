@@ -21,7 +21,6 @@ mod retry;
 mod scheduler;
 mod session;
 mod sizing;
-mod starts;
 mod status;
 mod tally;
 mod worker;
@@ -48,6 +47,7 @@ pub struct BatchJobs {
 }
 
 impl BatchJobs {
+    /// Nothing happens before [`BatchJobs::run`].
     pub fn new(buyer: Arc<Buyer>, stop: CancellationToken) -> Arc<Self> {
         Arc::new(Self { reconciler: Reconciler::new(Arc::clone(&buyer), stop), buyer })
     }

@@ -2,18 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use sublet_buyer::Buyer;
 use sublet_core::EngineError;
+use sublet_fleet::{Fleet, State, Step};
 use sublet_market::amount::format_about;
 use sublet_store::{JobMachine, MachineCost};
 use tokio_util::sync::DropGuard;
 
 use super::{
     exits::{Setbacks, exit_of},
-    leases::{Lease, Stage, miscounted},
+    leases::{self, Lease, is_accepted, miscounted},
     loaded::Loaded,
-    renter::Renter,
+    renter::{Need, Renter},
     scheduler::Scheduler,
     session,
     sizing::{self, Candidate},
@@ -32,14 +33,8 @@ pub(super) struct Pool {
     setbacks: Setbacks,
 }
 
-fn worker_of(machine: &JobMachine, is_inherited: bool) -> Worker {
-    Worker {
-        lease: machine.lease,
-        provider: machine.provider,
-        slots: machine.slots as usize,
-        is_inherited,
-        ..Worker::default()
-    }
+fn worker_of(lease: B256, provider: Address, slots: u32) -> Worker {
+    Worker { lease, provider, slots: slots as usize, ..Worker::default() }
 }
 
 impl Pool {
@@ -51,21 +46,21 @@ impl Pool {
     pub(super) async fn pass(&mut self) -> Result<bool, EngineError> {
         let (buyer, loaded) = (Arc::clone(&self.buyer), Arc::clone(&self.loaded));
         self.bring_back()?;
-        let mut leases = self.observe()?;
+        let leases = self.observe()?;
         if !loaded.with(|it| it.tally.progress.is_running()) {
             return Ok(!leases.is_empty());
         }
         let (budget, spent) = loaded.with(|it| (it.tally.limits.budget, it.tally.progress.spent));
-        let ended = || super::leases::counted(buyer.core(), &loaded.job);
+        let ended = || leases::counted(buyer.core(), &loaded.job);
         let open = leases.iter().map(|it| it.cost);
         let left = buyer.core().ledger.left_of_job(&loaded.job, budget, spent, ended, open)?;
         let mut renter = Renter::new(&buyer, &loaded.job, &leases, left);
-        for lease in leases.iter_mut().filter(|it| matches!(it.stage, Stage::Booting | Stage::Up)) {
-            renter.renew(lease)?;
-        }
+        let due =
+            leases.iter().filter(|it| renter.is_due(it)).map(|it| Step::Renew(it.record.lease)).collect();
+        Box::pin(Fleet::new(&buyer, &mut renter).apply(due, &[])).await?;
         let mut offers = renter.offers(&leases)?;
         let time = buyer.core().now();
-        offers.iter_mut().for_each(|it| it.declines = self.setbacks.declines_of(it.provider, time));
+        offers.iter_mut().for_each(|it| it.reluctance = self.setbacks.reluctance_of(it.provider, time));
         loaded.change(|scheduler| {
             offers.retain(|it| {
                 !self.setbacks.is_resting(it.provider, time) && !scheduler.tally.avoids(it.provider)
@@ -75,7 +70,7 @@ impl Pool {
         })?;
         let problem = Box::pin(self.grow(&mut renter, &mut offers, leases.is_empty())).await;
         // A new bid does not end the wait.
-        let has_no_machine = leases.iter().all(|it| matches!(it.stage, Stage::Bidding | Stage::Closing));
+        let has_no_machine = leases.iter().all(|it| matches!(it.state, State::Looking | State::Leaving));
         let declined = || self.setbacks.decline(time).filter(|_| has_no_machine);
         let problem = problem.unwrap_or_else(|error| Some(error.to_string())).or_else(declined);
         *loaded.problem.lock() = problem.or_else(|| self.stranded(&leases));
@@ -84,9 +79,9 @@ impl Pool {
 
     /// Why a job waits whose only leases are closing. Without gas or a provider, that can last until their funds end.
     fn stranded(&self, leases: &[Lease]) -> Option<String> {
-        let is_idle = leases.iter().all(|it| it.stage == Stage::Closing)
+        let is_idle = leases.iter().all(|it| it.state == State::Leaving)
             && self.loaded.with(|scheduler| scheduler.workers().is_empty());
-        let lease = leases.first().filter(|_| is_idle)?.machine.lease;
+        let lease = leases.first().filter(|_| is_idle)?.record.lease;
         Some(format!(
             "it gets no new machine at the moment, and its last lease has not ended: see `sublet lease show {lease}`"
         ))
@@ -105,35 +100,36 @@ impl Pool {
     /// Brings the scheduler's machines and the leases into line, and returns the leases that are not over.
     fn observe(&mut self) -> Result<Vec<Lease>, EngineError> {
         let (loaded, time) = (Arc::clone(&self.loaded), self.buyer.core().now());
-        let mut leases = Lease::all_of(self.buyer.core(), loaded.job.id)?;
+        let (mut leases, unposted) = leases::of_job(self.buyer.core(), loaded.job.id)?;
         // All before the first session, which must wait for what the others have.
         for lease in leases.iter().filter(|it| it.is_open()) {
-            loaded
-                .with(|scheduler| scheduler.add_worker(worker_of(&lease.machine, lease.stage == Stage::Up)));
+            let worker = worker_of(lease.record.lease, lease.record.provider, lease.record.slots);
+            loaded.with(|it| it.add_worker(Worker { is_inherited: lease.state == State::Up, ..worker }));
         }
         for lease in &mut leases {
             // This node may be the one that is cut off.
-            if self.buyer.core().stall().is_some() && lease.stage == Stage::Up {
-                loaded.with_worker(lease.machine.lease, |worker, now| {
+            if self.buyer.core().stall().is_some() && lease.state == State::Up {
+                loaded.with_worker(lease.record.lease, |worker, now| {
                     (worker.heard_at, worker.transfer_at) = (Some(now), now)
                 });
             }
             if let Some(exit) = loaded.with(|scheduler| exit_of(scheduler, lease, time, &loaded.job)) {
                 if lease.is_open() {
-                    self.buyer.release(lease.machine.lease)?;
-                    lease.stage = Stage::Closing;
+                    self.buyer.release(lease.record.lease)?;
+                    lease.state = State::Leaving;
                 }
-                self.sessions.remove(&lease.machine.lease);
-                loaded.change(|scheduler| self.setbacks.remove(scheduler, &lease.machine, exit, time))?;
-            } else if lease.stage == Stage::Up {
-                self.keep_session(&lease.machine);
-            } else if lease.stage == Stage::Booting {
-                self.setbacks.note_accepted(lease.machine.provider);
+                self.sessions.remove(&lease.record.lease);
+                loaded.change(|scheduler| self.setbacks.remove(scheduler, &lease.record, exit, time))?;
+            } else if lease.state == State::Up {
+                self.keep_session(&lease.record);
+            } else if lease.state == State::Starting && !is_accepted(lease) {
+                self.setbacks.note_accepted(lease.record.provider);
             }
         }
-        let (ended, costs): (Vec<_>, Vec<_>) = leases
-            .extract_if(.., |it| it.stage == Stage::Over)
-            .map(|it| (JobMachine { cost: Some(MachineCost(it.cost.spent)), ..it.machine }, it.cost.spent))
+        let over = leases.extract_if(.., |it| !it.purchase.is_open()).map(|it| (it.record, it.cost.spent));
+        let (ended, costs): (Vec<_>, Vec<_>) = over
+            .chain(unposted.into_iter().map(|machine| (machine, 0)))
+            .map(|(machine, spent)| (JobMachine { cost: Some(MachineCost(spent)), ..machine }, spent))
             .unzip();
         loaded.change_with(&ended, |Scheduler { tally, .. }| {
             tally.progress.spent = costs.into_iter().fold(tally.progress.spent, u128::saturating_add);
@@ -170,20 +166,21 @@ impl Pool {
         let task_seconds = loaded.with(|it| task_seconds(it));
         let max_unready =
             (UPLOAD_BYTES / loaded.files.bundle().metadata().map_or(1, |file| file.len().max(1))).max(2);
-        while renter.starts.has_room()
+        while renter.has_room()
             && (loaded.with(|it| unready(it)) as u64) < max_unready
             && let Some(offer) = loaded.with(|scheduler| sizing::choose(scheduler, offers))
         {
-            if !renter.starts.has_room_at(offer.provider) {
+            if !renter.has_room_at(offer.provider) {
                 offer.is_deferred = true;
                 continue;
             }
-            let Some(machine) = renter.rent(offer, task_seconds, has_no_lease).await? else {
+            let need = Need { offer: *offer, task_seconds, is_only: has_no_lease };
+            let Some(lease) = Fleet::new(&self.buyer, renter).rent(need).await? else {
                 // Until the last lease has ended, its refund may pay for another.
                 return loaded.change(|it| has_no_lease.then(|| pause_at_budget(it))).map(|_| None);
             };
             (offer.machines, has_no_lease) = (offer.machines - 1, false);
-            loaded.with(|scheduler| scheduler.add_worker(worker_of(&machine, false)));
+            loaded.with(|scheduler| scheduler.add_worker(worker_of(lease, offer.provider, offer.slots)));
         }
         if !has_no_lease {
             return Ok(self
@@ -220,25 +217,25 @@ fn task_seconds(scheduler: &Scheduler) -> u64 {
 
 /// Gives no more tasks to machines that will stop, that cannot be paid for another one, or that a better offer should replace.
 fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, offers: &[Candidate]) {
-    let up = || leases.iter().filter(|it| it.stage == Stage::Up);
+    let up = || leases.iter().filter(|it| it.state == State::Up);
     let outdone = {
         let is_outdone = sizing::is_outdone(scheduler, offers);
-        up().find(|it| is_outdone(it.machine.provider, it.cost.rate, it.machine.slots))
-            .map(|it| it.machine.lease)
+        up().find(|it| is_outdone(it.record.provider, it.cost.rate, it.record.slots))
+            .map(|it| it.record.lease)
     };
     let (now, mean) = (scheduler.now, scheduler.tally.durations().mean().unwrap_or(0));
     let needed = |worker: &Worker| worker.time_needed(now, mean) / 1_000 + DELIVERY_MARGIN;
     // The tasks that run come first.
     for lease in leases {
-        scheduler.workers().get(&lease.machine.lease).map(|worker| renter.reserve(lease, 0..needed(worker)));
+        scheduler.workers().get(&lease.record.lease).map(|worker| renter.reserve(lease, 0..needed(worker)));
     }
     for lease in up() {
-        if let Some(worker) = scheduler.worker(lease.machine.lease) {
+        if let Some(worker) = scheduler.worker(lease.record.lease) {
             let next_at = if worker.free_slots() > 0 { DELIVERY_MARGIN } else { needed(worker) };
             let is_short =
                 worker.has_worked && !renter.reserve(lease, needed(worker)..next_at + mean / 1_000);
             worker.is_outdone |= outdone == Some(worker.lease);
-            worker.is_draining = lease.machine.has_notice || is_short || worker.is_outdone;
+            worker.is_draining = lease.record.has_notice || is_short || worker.is_outdone;
         }
     }
 }

@@ -43,15 +43,9 @@ impl Reconciler {
     }
 
     pub(super) async fn run(self: &Arc<Self>) {
-        let mut runner = Runner::every(PASS_INTERVAL, &self.stop).draining(&self.passes);
-        while runner.next().await {
-            match self.due() {
-                Ok(names) => names
-                    .into_iter()
-                    .for_each(|name| self.passes.start(keccak256(&name), Arc::clone(self).step(name))),
-                Err(error) => tracing::warn!(%error, "cannot read the jobs; the next pass tries again"),
-            }
-        }
+        let start = |name: String| self.passes.start(keccak256(&name), Arc::clone(self).step(name));
+        let pass = || std::future::ready(self.due().map(|names| names.into_iter().for_each(start)));
+        Runner::every(PASS_INTERVAL, &self.stop).draining(&self.passes).run("the jobs", pass).await;
     }
 
     fn due(&self) -> Result<BTreeSet<String>, EngineError> {

@@ -1,18 +1,19 @@
-//! Spends a job's budget on bids and top-ups. Amounts are base units.
+//! A job as a policy of the fleet: it spends the job's budget on bids and top-ups. Amounts are base units.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{HashMap, HashSet},
     ops::Range,
-    sync::Arc,
 };
 
 use alloy_primitives::{Address, B256, hex};
 use sublet_buyer::{Buyer, NewBid, fund::MIN_TOP_UP};
 use sublet_core::{
     EngineError,
+    errands::least_top_up,
     ledger::{Cost, Renewal},
     random,
 };
+use sublet_fleet::{Member, Policy, State, TopUp, claim};
 use sublet_market::{
     Quote, TradeTerms,
     amount::format_about,
@@ -21,10 +22,17 @@ use sublet_market::{
 use sublet_store::{Job, JobMachine};
 
 use super::{
-    leases::{Lease, Stage},
+    leases::{Lease, is_accepted},
     sizing::{self, Candidate},
-    starts::Starts,
 };
+
+/// Unsettled bids in all: they fit into one batch.
+const MAX_BIDS: usize = 32;
+/// The seconds of blocks that one provider may need for this job's settlements, and for its activations.
+const SETTLING_TIME: u64 = 16;
+const ACTIVATING_TIME: u64 = 96;
+/// Faster blocks do not make a host boot more machines at once, seconds.
+const MIN_BLOCK_TIME: u64 = 4;
 
 /// Lasts for one pass.
 pub(super) struct Renter<'a> {
@@ -36,7 +44,19 @@ pub(super) struct Renter<'a> {
     share: u64,
     /// The leases for which some time could not be set aside, so that no later time can.
     refused: HashSet<B256>,
-    pub(super) starts: Starts,
+    /// The seconds that were granted in this pass.
+    renewed: HashMap<B256, u64>,
+    /// The provider of each machine that is not billed yet, and whether its bid is unsettled.
+    starting: Vec<(Address, bool)>,
+}
+
+/// A machine that is missing.
+pub(super) struct Need {
+    pub(super) offer: Candidate,
+    /// The budget must pay for one task on it.
+    pub(super) task_seconds: u64,
+    /// An only machine may be paid less far ahead.
+    pub(super) is_only: bool,
 }
 
 pub(super) fn bid_of(job: &Job) -> NewBid {
@@ -47,14 +67,30 @@ impl<'a> Renter<'a> {
     /// `free` is what the ledger says is left of the budget.
     pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &[Lease], free: u128) -> Self {
         let rates: u128 = leases.iter().map(|it| it.cost.of_top_up(1)).sum();
+        // A machine may answer before it is activated.
+        let unbilled = leases.iter().filter(|it| it.granted_until().is_none());
+        let starting = unbilled.map(|it| (it.record.provider, it.state == State::Looking || is_accepted(it)));
         Self {
             buyer,
             job,
-            starts: Starts::of(leases, buyer.core().pace.block_time()),
+            starting: starting.collect(),
             free,
             refused: HashSet::new(),
+            renewed: HashMap::new(),
             share: u64::try_from(free / rates.max(1)).unwrap_or(u64::MAX),
         }
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.starting.iter().filter(|(_, is_unsettled)| *is_unsettled).count() < MAX_BIDS
+    }
+
+    /// A provider sends one transaction for each block, and loses its bond if it activates late.
+    pub(super) fn has_room_at(&self, provider: Address) -> bool {
+        let block_time = self.buyer.core().pace.block_time().max(MIN_BLOCK_TIME);
+        let own = self.starting.iter().filter(|(at, _)| *at == provider);
+        let bids = own.clone().filter(|(_, is_unsettled)| *is_unsettled).count() as u64;
+        bids * block_time < SETTLING_TIME && own.count() as u64 * block_time < ACTIVATING_TIME
     }
 
     /// For how many seconds the rest of the budget pays a lease, after a `deposit`.
@@ -67,40 +103,37 @@ impl<'a> Renter<'a> {
         self.buyer.core().ledger.cost_of_bid(&terms, Renewal::Managed)
     }
 
+    /// Until when a lease is paid with its granted top-ups, and the latest end that its offer allows; chain time.
+    fn paid<R>(&self, lease: &Member<R>) -> Option<(u64, u64)> {
+        let renewed = self.renewed.get(&lease.purchase.id).unwrap_or(&0);
+        Some((lease.granted_until()?.saturating_add(*renewed), lease.settled()?.max_end.into()))
+    }
+
+    /// Whether less than half of the prepaid time is left.
+    pub(super) fn is_due(&self, lease: &Lease) -> bool {
+        let soon = self.buyer.core().now() + u64::from(self.job.terms.duration / 2);
+        lease.state != State::Leaving && lease.granted_until().is_some_and(|until| until < soon)
+    }
+
     /// Sets aside what a lease needs for these seconds from now, if its offer and the budget allow them.
     pub(super) fn reserve(&mut self, lease: &Lease, seconds: Range<u64>) -> bool {
         let now = self.buyer.core().now();
-        let (until, latest) = lease.paid.unwrap_or((now + u64::from(self.job.terms.duration), u64::MAX));
+        let (until, latest) =
+            self.paid(lease).unwrap_or((now + u64::from(self.job.terms.duration), u64::MAX));
         // What must be added to reach a time comes in one top-up at least.
         let added = |ahead: u64| match (now + ahead).saturating_sub(until) {
             0 => 0,
-            seconds => seconds.max(lease.shortest_top_up()),
+            seconds => seconds.max(latest.saturating_sub(until).min(least_top_up(&lease.purchase).into())),
         };
         let cost = lease.cost.of_top_up(added(seconds.end).saturating_sub(added(seconds.start)));
-        let has_gap = added(seconds.end) > 0 && self.refused.contains(&lease.machine.lease);
+        let has_gap = added(seconds.end) > 0 && self.refused.contains(&lease.record.lease);
         let fits = now + seconds.end <= latest && cost <= self.free && !has_gap;
         if fits {
             self.free -= cost;
         } else {
-            self.refused.insert(lease.machine.lease);
+            self.refused.insert(lease.record.lease);
         }
         fits
-    }
-
-    /// Pays the prepaid time again when half of it is left, or less if the other leases need the rest of the budget.
-    pub(super) fn renew(&mut self, lease: &mut Lease) -> Result<(), EngineError> {
-        let prepay = self.job.terms.duration;
-        let soon = self.buyer.core().now() + u64::from(prepay / 2);
-        let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
-        let least = lease.shortest_top_up().max(MIN_TOP_UP);
-        let wanted = self.share.max(least).min(prepay.into());
-        let seconds = self.seconds_at(&lease.cost, 0).min(wanted).min(latest.saturating_sub(until));
-        if seconds < least {
-            return Ok(());
-        }
-        self.free = self.free.saturating_sub(lease.cost.of_top_up(seconds));
-        lease.paid = Some((until + seconds, latest));
-        self.buyer.grant(lease.machine.lease, u128::from(lease.cost.rate) * u128::from(seconds), prepay / 2)
     }
 
     /// Whether the shortest lease at the highest price is beyond the budget.
@@ -129,21 +162,16 @@ impl<'a> Renter<'a> {
 
     /// The offers that fit, without the machines that this job's open bids will take.
     pub(super) fn offers(&self, leases: &[Lease]) -> Result<Vec<Candidate>, EngineError> {
-        let (Job { terms, command, .. }, mut bids) = (self.job, BTreeMap::<Address, u32>::new());
-        for lease in leases.iter().filter(|it| it.stage == Stage::Bidding) {
-            *bids.entry(lease.machine.provider).or_default() += 1;
-        }
+        let Job { terms, command, .. } = self.job;
         let candidates = self.quotes()?.into_iter().filter_map(|quote| {
             let (provider, unit) = (quote.offer.order.provider, quote.offer.order.unit);
             // Tasks would share the GPUs.
             let slots =
                 if terms.unit.gpus > 0 { 1 } else { sizing::slots(command, &unit.checked_mul(terms.units)?) };
-            let machines = quote
-                .offer
-                .order
-                .units
-                .checked_div(terms.units)?
-                .saturating_sub(bids.get(&provider).copied().unwrap_or(0));
+            let bids =
+                leases.iter().filter(|it| it.state == State::Looking && it.record.provider == provider);
+            let machines =
+                quote.offer.order.units.checked_div(terms.units)?.saturating_sub(bids.map(|_| 1).sum());
             Some(Candidate {
                 provider,
                 unit,
@@ -152,7 +180,7 @@ impl<'a> Renter<'a> {
                 min_duration: quote.offer.order.min_duration,
                 machines,
                 is_deferred: false,
-                declines: 0,
+                reluctance: 0,
             })
         });
         Ok(candidates.collect())
@@ -168,15 +196,18 @@ impl<'a> Renter<'a> {
             )
         }))
     }
+}
 
-    /// Bids for one machine, if the budget pays for it and for a task of `task_seconds` on it. An only one may be paid less far ahead.
-    pub(super) async fn rent(
+impl Policy for Renter<'_> {
+    type Need = Need;
+
+    /// `None` if the budget does not pay for the machine.
+    async fn bid(
         &mut self,
-        offer: &Candidate,
-        task_seconds: u64,
-        is_only: bool,
-    ) -> Result<Option<JobMachine>, EngineError> {
-        let (Candidate { provider, unit, rate, slots, .. }, prepay) = (*offer, self.job.terms.duration);
+        Need { offer, task_seconds, is_only }: Need,
+    ) -> Result<Option<NewBid>, EngineError> {
+        let Candidate { provider, unit, rate, slots, .. } = offer;
+        let prepay = self.job.terms.duration;
         let minimum = if is_only { MIN_DURATION_SECONDS.max(offer.min_duration) } else { prepay };
         let cost = self.cost_at(rate);
         let affordable = self.seconds_at(&cost, cost.deposit);
@@ -195,12 +226,27 @@ impl<'a> Renter<'a> {
         let mut new = bid_of(self.job);
         new.terms = TradeTerms { unit, max_rate: rate, duration, provider: Some(provider), ..new.terms };
         new.machine.name = Some(format!("{}-{}", self.job.name, hex::encode(random::<4>()?)));
-        new.claim = Some(Arc::new(super::hooks::MachineClaim(machine.clone())));
+        new.claim = Some(claim(move |store, lease| store.put(&JobMachine { lease, ..machine.clone() })));
         new.pooled = true;
         let needed = cost.of_top_up(task_seconds.max(duration.into())).saturating_add(cost.deposit);
         self.free = self.free.saturating_sub(needed);
-        self.starts.add(provider, Stage::Bidding);
-        let lease = self.buyer.post_bid(new).await?.0.id;
-        Ok(Some(JobMachine { lease, ..machine }))
+        self.starting.push((provider, true));
+        Ok(Some(new))
+    }
+
+    /// The prepaid time again, or less if the other leases need the rest of the budget.
+    fn top_up(&mut self, lease: &Member, _: bool) -> Result<Option<TopUp>, EngineError> {
+        let prepay = self.job.terms.duration;
+        let room = self.paid(lease).map_or(0, |(until, latest)| latest.saturating_sub(until));
+        let least = room.min(least_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
+        let seconds = self.share.max(least).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
+        let wanted = u32::try_from(seconds).ok().filter(|_| seconds >= least);
+        Ok(wanted.map(|wanted| TopUp { wanted, minimum: wanted, ahead: prepay / 2 }))
+    }
+
+    fn spend(&mut self, lease: &Member, seconds: u32, _: bool) -> Result<(), EngineError> {
+        self.free = self.free.saturating_sub(lease.cost.of_top_up(seconds.into()));
+        self.renewed.insert(lease.purchase.id, seconds.into());
+        Ok(())
     }
 }

@@ -12,7 +12,7 @@ use sublet_store::{JobTask, TaskState};
 
 use super::{
     archive::{self, Output},
-    error::JobError,
+    error::{JobError, RunError},
 };
 
 /// Results leave this much of their disk free.
@@ -92,19 +92,19 @@ impl Results {
     }
 
     /// Why a task may not deliver this output.
-    pub(super) fn objection(&self, task: u32, output: &Output) -> Option<String> {
-        if output.entries.is_empty() {
-            return Some("it wrote nothing to {out}".to_owned());
-        }
-        output.entries.iter().find_map(|entry| match (self.owner(entry), self.folder.join(entry)) {
-            (None, _) => {
-                Some(format!("it wrote {entry:?}, which does not begin with {{out}} and a separator"))
+    pub(super) fn check(&self, task: u32, output: &Output) -> Result<(), RunError> {
+        for entry in &output.entries {
+            let path = self.folder.join(entry);
+            match self.owner(entry) {
+                None => return Err(RunError::Stray { entry: entry.clone() }),
+                Some(other) if other != task => return Err(RunError::Foreign { entry: entry.clone() }),
+                _ if path.symlink_metadata().is_ok() => {
+                    return Err(RunError::InTheWay(JobError::ResultExists { path }));
+                }
+                _ => {}
             }
-            (Some(other), _) if other != task => Some(format!(
-                "it wrote {entry:?}, which is named for another task: write into a folder {{out}}"
-            )),
-            (_, path) => path.symlink_metadata().is_ok().then(|| JobError::ResultExists { path }.to_string()),
-        })
+        }
+        if output.entries.is_empty() { Err(RunError::NoOutput) } else { Ok(()) }
     }
 
     pub(super) fn stage(&self, id: u64) -> Staged {

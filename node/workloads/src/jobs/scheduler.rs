@@ -7,6 +7,7 @@ use sublet_store::{JobTask, TaskRun, TaskState};
 
 use super::{
     archive::Output,
+    error::RunError,
     protocol::AttemptId,
     queue::{Exclusions, Queue},
     tally::Tally,
@@ -160,7 +161,7 @@ impl Scheduler {
     }
 
     /// Counts an awaited run, and fills in its provider and duration.
-    pub(super) fn finish(&mut self, lease: B256, mut run: TaskRun, outcome: Result<Output, String>) {
+    pub(super) fn finish(&mut self, lease: B256, mut run: TaskRun, outcome: Result<Output, RunError>) {
         let task = AttemptId(run.attempt).task();
         let (Some(attempt), Some(worker)) = (self.detach(lease, task), self.workers.get_mut(&lease)) else {
             return;
@@ -172,7 +173,7 @@ impl Scheduler {
             if outcome.is_ok() || self.tally.limits.keep_going { 0 } else { worker.failures + 1 };
         let output = match outcome {
             Ok(output) => output,
-            Err(why) => return self.tally.fail(task, run, why),
+            Err(why) => return self.tally.fail(task, run, why.to_string()),
         };
         worker.repeats = 0;
         self.tally.succeed(task, run, output);

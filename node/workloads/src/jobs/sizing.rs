@@ -35,15 +35,9 @@ pub(super) struct Candidate {
     pub(super) machines: u32,
     /// Its provider is busy with earlier bids. Its machines count as coming, so that no dearer ones take their place.
     pub(super) is_deferred: bool,
-    /// How many times in a row its provider has declined lately.
-    pub(super) declines: u32,
-}
-
-impl Candidate {
-    /// Ranks before the price, or a few cheap providers that always decline would take turns for ever. One decline may be chance.
-    fn reluctance(&self) -> u32 {
-        self.declines.saturating_sub(1)
-    }
+    /// Grows with its provider's recent declines and failures. It ranks before the price, or a few cheap providers that always
+    /// decline would take turns for ever.
+    pub(super) reluctance: u32,
 }
 
 /// How long the present machines need for so many tasks, milliseconds.
@@ -85,7 +79,7 @@ pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> 
         // Verification should not have to wait for the job's end.
         let leaves_one_provider = scheduler.tally.limits.verify_bps > 0 && counts.len() == 1 && count > 0;
         let cost = unit_cost(scheduler, provider, offer.rate, offer.slots);
-        let rank = (stranded.len() - is_needed, offer.reluctance(), leaves_one_provider, cost, count);
+        let rank = (stranded.len() - is_needed, offer.reluctance, leaves_one_provider, cost, count);
         (is_needed > 0 || (is_worth_it && tasks > free + coming_slots)).then_some((rank, offer))
     });
     ranked.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
@@ -97,7 +91,7 @@ pub(super) fn is_outdone<'a>(
     offers: &[Candidate],
 ) -> impl Fn(Address, u64, u32) -> bool + use<'a> {
     let is_known = |provider| scheduler.tally.mean_at(provider).is_some();
-    let proved = offers.iter().filter(|it| it.machines > 0 && it.reluctance() == 0 && is_known(it.provider));
+    let proved = offers.iter().filter(|it| it.machines > 0 && it.reluctance == 0 && is_known(it.provider));
     let best = proved.map(|it| unit_cost(scheduler, it.provider, it.rate, it.slots)).min();
     // Verification needs other providers, even dear ones.
     let may_replace = scheduler.tally.limits.verify_bps == 0

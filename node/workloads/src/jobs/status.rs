@@ -7,7 +7,7 @@ use sublet_buyer::Buyer;
 use sublet_core::EngineError;
 use sublet_store::{Job, JobTask};
 
-use super::{error::JobError, leases::Lease, loaded::Files, reconciler::Reconciler, sizing};
+use super::{error::JobError, leases, loaded::Files, reconciler::Reconciler, sizing};
 
 /// Tasks that are read from the store at a time.
 const PAGE: u32 = 1_000;
@@ -61,7 +61,7 @@ impl JobViews<'_> {
     /// Adds what happens now to a record.
     pub fn status(&self, job: Job) -> Result<JobStatus, EngineError> {
         let (core, loaded) = (self.buyer.core(), self.reconciler.get(&job.name));
-        let leases = Lease::all_of(core, job.id)?;
+        let (leases, _) = leases::of_job(core, job.id)?;
         // Its last lease may have ended since it was read.
         let job = if leases.is_empty() { core.store.find(job.name.as_bytes())?.unwrap_or(job) } else { job };
         let is_active = loaded.is_some() || !leases.is_empty() || job.progress.is_running();
@@ -78,10 +78,11 @@ impl JobViews<'_> {
             })
         });
         let (ready, running, millis) = live.unwrap_or_default();
-        let noticed =
-            leases.iter().filter(|it| it.is_open() && (it.machine.has_notice || it.notice_ends.is_some()));
+        let noticed = leases
+            .iter()
+            .filter(|it| it.is_open() && (it.record.has_notice || it.purchase.notice_ends.is_some()));
         Ok(JobStatus {
-            notices: noticed.map(|it| (it.machine.lease, it.notice_ends)).collect(),
+            notices: noticed.map(|it| (it.record.lease, it.purchase.notice_ends)).collect(),
             changes: Vec::new(),
             is_active,
             leases: leases.iter().filter(|it| it.is_open() || !job.progress.is_running()).count(),

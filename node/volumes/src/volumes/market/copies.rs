@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use sublet_core::Core;
-use sublet_market::LeaseState;
+use sublet_fleet::Member;
 use sublet_store::{ChainLease, Purchase, StoragePlan, StoreError, Volume, VolumeCopy};
 
 /// How long a copy may fail before the volume goes on without it, seconds. It is longer than the usual maintenance.
@@ -63,21 +63,24 @@ pub(super) fn hosts(core: &Core, volume: &Volume) -> Result<Vec<Address>, StoreE
 
 /// A volume's copies that are neither over nor ending.
 pub fn of(core: &Core, volume: &Volume) -> Result<Vec<CopyStatus>, StoreError> {
-    let (mut all, hosts) = (Vec::new(), hosts(core, volume)?);
+    let hosts = hosts(core, volume)?;
+    let mut all = Vec::new();
     for record in &volume.storage.copies {
-        let purchase = core.store.get::<Purchase>(record.lease.as_slice())?;
-        let Some(purchase) = purchase.filter(|it| it.is_open() && it.ending.is_none()) else { continue };
-        let mut copy =
-            CopyStatus { record: record.clone(), gib: purchase.spec.units, ..CopyStatus::default() };
-        let view = core.store.get::<ChainLease>(record.lease.as_slice())?.map(|lease| lease.view);
-        if let Some(view) = view.filter(|view| view.state != LeaseState::None) {
-            (copy.provider, copy.rate) = (Some(view.provider), view.rate);
-            if view.state == LeaseState::Active {
-                copy.paid_until = Some(view.funded_until.into());
-                let left = u64::from(view.max_end).saturating_sub(core.now());
-                copy.leaving =
-                    volume.plan().and_then(|plan| why_leaving(&copy, plan, left, &hosts, core.now()));
-            }
+        let member = Member::read(core, record.lease, ())?;
+        let Some(member) = member.filter(|it| it.purchase.is_open() && it.purchase.ending.is_none()) else {
+            continue;
+        };
+        let mut copy = CopyStatus {
+            record: record.clone(),
+            provider: member.settled().map(|view| view.provider),
+            gib: member.purchase.spec.units,
+            rate: member.settled().map_or(0, |view| view.rate),
+            paid_until: member.active().map(|view| view.funded_until.into()),
+            leaving: None,
+        };
+        if let Some((view, plan)) = member.active().zip(volume.plan()) {
+            let left = u64::from(view.max_end).saturating_sub(core.now());
+            copy.leaving = why_leaving(&copy, plan, left, &hosts, core.now());
         }
         all.push(copy);
     }

@@ -1,5 +1,7 @@
 //! Copies a repository to or from the market, in slices. The target changes once the copy is whole.
 
+use std::time::Duration;
+
 use sublet_backup::{BackupError, Commit, Object, Objects as _, Replica};
 use sublet_buyer::Buyer;
 use sublet_store::{Volume, VolumeCatalog, VolumeTarget};
@@ -12,6 +14,9 @@ use crate::volumes::{
     repository::{MARKET, Repository},
 };
 
+/// Copying stops after this, so that backups go on meanwhile.
+pub(super) const SLICE: Duration = Duration::from_secs(60);
+
 fn missing() -> BackupError {
     BackupError::Damaged { why: "a file is missing".to_owned() }
 }
@@ -22,8 +27,8 @@ pub(super) async fn to_market(
     records: &Records,
     volume: &Volume,
     poll: &mut Poll,
-    deadline: Instant,
 ) -> Result<bool, VolumeError> {
+    let deadline = Instant::now() + SLICE;
     if !poll.mirror.replicas().iter().any(Replica::is_sound) {
         return Ok(true);
     }
@@ -59,8 +64,8 @@ pub(super) async fn from_market(
     records: &Records,
     name: &str,
     poll: &Poll,
-    deadline: Instant,
 ) -> Result<bool, VolumeError> {
+    let deadline = Instant::now() + SLICE;
     let (volume, state) = (records.get(name)?, poll.mirror.state());
     let Some(target) = volume.next_target.clone() else { return Ok(true) };
     if !poll.is_whole(&volume.catalog) {

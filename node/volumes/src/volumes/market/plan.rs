@@ -1,25 +1,21 @@
 //! Which storage leases to end, and whether to rent one, as a pure function.
 
-use alloy_primitives::B256;
+use sublet_fleet::Step;
 
 use super::copies::CopyStatus;
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Changes {
-    pub(super) end: Vec<B256>,
-    pub(super) rent: bool,
-}
-
 /// A copy ends only while another has the newest backup, or if it has never been filled. At most one more than `wanted` is paid,
 /// or two while none has that backup.
-pub(super) fn decide(copies: &[CopyStatus], wanted: usize) -> Changes {
+pub(super) fn decide(copies: &[CopyStatus], wanted: usize) -> Vec<Step<()>> {
     let mut ranked: Vec<_> = copies.iter().collect();
     // The most valuable first. The sort is stable, so the older of two stays.
     ranked.sort_by_key(|it| {
         (!it.is_current(), it.leaving.is_some(), it.record.has_lost, it.record.serial == 0)
     });
     let current = ranked.iter().filter(|it| it.is_current()).count();
-    let (mut changes, mut staying, mut kept) = (Changes::default(), 0, 0);
+    let mut steps = Vec::new();
+    let mut staying = 0;
+    let mut kept = 0;
     for (position, copy) in ranked.into_iter().enumerate() {
         let is_dispensable = (current > 0 && position > 0) || copy.record.serial == 0;
         let is_surplus = match copy.leaving {
@@ -27,21 +23,24 @@ pub(super) fn decide(copies: &[CopyStatus], wanted: usize) -> Changes {
             Some(_) => copy.record.has_lost || copy.record.serial == 0 || kept >= wanted,
         };
         if is_dispensable && is_surplus {
-            changes.end.push(copy.record.lease);
+            steps.push(Step::Release(copy.record.lease));
         } else {
             kept += 1;
             staying += usize::from(copy.leaving.is_none());
         }
     }
     // One bid at a time, so that no two go to one provider.
-    changes.rent = staying < wanted
+    let rents = staying < wanted
         && kept <= wanted + usize::from(current == 0)
         && copies.iter().all(|it| it.provider.is_some());
-    changes
+    steps.extend(rents.then_some(Step::Rent(())));
+    steps
 }
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::B256;
+
     use super::*;
 
     /// Current, filling, bid, current and leaving, silent for long, damaged.
@@ -80,8 +79,9 @@ mod tests {
             ("sds", 1, &[], false),
             ("sf", 1, &[], false),
         ] {
-            let end = end.iter().copied().map(B256::repeat_byte).collect();
-            assert_eq!(decide(&copies(kinds), wanted), Changes { end, rent }, "{kinds} of {wanted}");
+            let ends = end.iter().map(|number| Step::Release(B256::repeat_byte(*number)));
+            let steps: Vec<_> = ends.chain(rent.then_some(Step::Rent(()))).collect();
+            assert_eq!(decide(&copies(kinds), wanted), steps, "{kinds} of {wanted}");
         }
     }
 
@@ -92,9 +92,9 @@ mod tests {
                 (0..4).map(|at| KINDS.chars().nth(number / 6_usize.pow(at) % 6).unwrap()).collect();
             for wanted in 1..=4 {
                 let all = copies(&kinds);
-                let end = decide(&all, wanted).end;
+                let steps = decide(&all, wanted);
                 let (ended, kept): (Vec<_>, Vec<_>) =
-                    all.iter().partition(|it| end.contains(&it.record.lease));
+                    all.iter().partition(|it| steps.contains(&Step::Release(it.record.lease)));
                 assert!(
                     ended.iter().all(|it| it.record.serial == 0) || kept.iter().any(|it| it.is_current()),
                     "{kinds}"

@@ -1,7 +1,5 @@
 //! What a volume's storage needs before and after each step. The caller holds the volume's lock.
 
-use std::time::Duration;
-
 use alloy_primitives::hex;
 use sublet_backup::{Commit, Replica};
 use sublet_buyer::Buyer;
@@ -11,15 +9,13 @@ use tokio::time::Instant;
 use super::{
     Poll,
     copies::{self, PATIENCE},
-    migration,
+    migration::{self, SLICE},
     recovery::Recovery,
     renter::Renter,
     unattended::Unattended,
 };
 use crate::volumes::{error::VolumeError, keys, records::Records, repository::Repository};
 
-/// Copying stops after this, so that backups go on meanwhile.
-const SLICE: Duration = Duration::from_secs(60);
 /// Seconds between two polls: while a lease is about to begin, while something is wrong, and otherwise.
 const POLL_RENTING: u64 = 3;
 const POLL_UNWELL: u64 = 60;
@@ -161,8 +157,7 @@ impl Upkeep<'_> {
     /// Returns whether nothing is left to copy for now.
     async fn maintain(&self, volume: &Volume, poll: &mut Poll) -> Result<bool, VolumeError> {
         if !volume.is_on_market() {
-            return migration::to_market(self.buyer, self.records, volume, poll, Instant::now() + SLICE)
-                .await;
+            return migration::to_market(self.buyer, self.records, volume, poll).await;
         }
         self.sample(volume, poll).await?;
         let mirror = &poll.mirror;
@@ -175,14 +170,7 @@ impl Upkeep<'_> {
         }
         let scheduled = self.unattended(poll).schedule(volume).await;
         if volume.next_target.is_some() {
-            return migration::from_market(
-                self.buyer,
-                self.records,
-                &volume.name,
-                poll,
-                Instant::now() + SLICE,
-            )
-            .await;
+            return migration::from_market(self.buyer, self.records, &volume.name, poll).await;
         }
         scheduled.and(is_done)
     }

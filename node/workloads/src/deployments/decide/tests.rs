@@ -23,7 +23,6 @@ fn machine(deployment: &Deployment, group: &str, number: u32, state: State) -> S
         number,
         revision: template.groups.get(group).map(|group| revision(template, group)).unwrap_or_default(),
         state,
-        provider: None,
         bought_at: 10,
         needs_funds: false,
         short_of_ahead: None,
@@ -34,11 +33,16 @@ fn machine(deployment: &Deployment, group: &str, number: u32, state: State) -> S
 }
 
 fn buy(group: &str, number: u32) -> Step {
-    Step::Buy { group: group.into(), number, replaces: None, top: None }
+    Step::Rent(Wish { group: group.into(), number, replaces: None, top: None })
 }
 
 fn replace(machine: &Seen, top: Option<u64>) -> Step {
-    Step::Buy { group: machine.group.clone(), number: machine.number, replaces: Some(machine.lease), top }
+    Step::Rent(Wish {
+        group: machine.group.clone(),
+        number: machine.number,
+        replaces: Some(machine.lease),
+        top,
+    })
 }
 
 #[test]
@@ -64,7 +68,7 @@ fn the_old_place_of_a_machine_that_moves_is_not_released_because_something_answe
     let is_released = |new| decide(&shop, &[old.clone(), new]).contains(&Step::Release(old.lease));
     assert!(is_released(new.clone()));
     let unproved = Seen { comes_from: Some(old.lease), needs_funds: true, ..new };
-    assert!(!decide(&shop, &[old.clone(), unproved.clone()]).contains(&Step::Fund(unproved.lease)));
+    assert!(!decide(&shop, &[old.clone(), unproved.clone()]).contains(&Step::Renew(unproved.lease)));
     assert!(!is_released(unproved));
 }
 
@@ -128,7 +132,7 @@ fn a_machine_moves_in_time_and_to_a_cheaper_offer() {
     let mut db = machine(&shop, "db", 1, State::Up);
     db.needs_funds = true;
     let mut all = vec![db, machine(&shop, "web", 1, State::Up), machine(&shop, "web", 2, State::Up)];
-    assert_eq!(decide(&shop, &all), [Step::Fund(all[0].lease)]);
+    assert_eq!(decide(&shop, &all), [Step::Renew(all[0].lease)]);
     all[0].needs_funds = false;
     all[1].cheaper = Some(7);
     assert_eq!(decide(&shop, &all), [replace(&all[1], Some(7))]);
@@ -153,7 +157,7 @@ fn running_machines_are_paid_first_and_the_one_that_ends_first_is_paid_ahead() {
     let mut all = vec![ending("db", 1, 30), ending("web", 2, 20)];
     assert_eq!(decide(&shop, &all), [buy("web", 1)], "an empty place comes before paying ahead");
     all[1].needs_funds = true;
-    assert_eq!(decide(&shop, &all), [Step::Fund(all[1].lease), buy("web", 1)]);
+    assert_eq!(decide(&shop, &all), [Step::Renew(all[1].lease), buy("web", 1)]);
     all[1].needs_funds = false;
     all.push(ending("web", 1, 40));
     assert_eq!(decide(&shop, &all), [Step::PayAhead(all[1].lease)]);
@@ -186,7 +190,7 @@ fn reconcile(deployment: &Deployment, machines: &mut Vec<Seen>, bought: &mut u8,
     for _ in 0..passes {
         for step in decide(deployment, machines) {
             match step {
-                Step::Buy { group, number, .. } => {
+                Step::Rent(Wish { group, number, .. }) => {
                     *bought += 1;
                     let (lease, bought_at) = (B256::repeat_byte(*bought), u64::from(*bought));
                     machines.push(Seen {
@@ -199,7 +203,7 @@ fn reconcile(deployment: &Deployment, machines: &mut Vec<Seen>, bought: &mut u8,
                     machines.retain(|machine| machine.lease != lease);
                     ended.push(lease);
                 }
-                Step::Fund(_) | Step::PayAhead(_) => panic!("no funds end here"),
+                Step::Renew(_) | Step::PayAhead(_) => panic!("no funds end here"),
             }
         }
     }

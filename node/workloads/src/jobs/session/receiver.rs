@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use alloy_primitives::B256;
 use ring::digest::{Context, SHA256};
 use sublet_core::random;
-use sublet_market::text::clean;
 use sublet_store::{TaskRun, TaskState};
 use tokio::{
     fs::File,
@@ -16,7 +15,7 @@ use tokio::{
 use super::failure::{Direction, Failure, READ_LIMIT, blocking, limiting_tries, within};
 use crate::jobs::{
     archive::{self, Output},
-    error::JobError,
+    error::{JobError, RunError},
     inputs::CHUNK_BYTES,
     loaded::Loaded,
     protocol::{AttemptId, Blob, CROWDED, Event, NO_ROOM, SHARED_CHANGED, max_archive_bytes},
@@ -98,7 +97,7 @@ impl<'a> Receiver<'a> {
     async fn receive(
         &mut self,
         attempt: AttemptId,
-        status: Result<u8, &str>,
+        status: Result<u8, &'static str>,
         archive: Blob,
     ) -> Result<(), Failure> {
         let Loaded { job, results, .. } = self.loaded;
@@ -114,12 +113,10 @@ impl<'a> Receiver<'a> {
         let (output, log, staged) = blocking(unpack).await?;
         let outcome = match (status, output) {
             (_, Err(error)) if archive::is_local(&error) => return Err(local(error).into()),
-            (Ok(0), output) => output.map_err(|error| clean(&format!("its output is refused: {error}"))),
-            (Ok(127), _) => {
-                Err("it exited with code 127, which usually means that a program was not found".to_owned())
-            }
-            (Ok(code), _) => Err(format!("it exited with code {code}")),
-            (Err(why), _) => Err(why.to_owned()),
+            (Ok(0), output) => output.map_err(|error| RunError::Refused { error }),
+            (Ok(127), _) => Err(RunError::NotFound),
+            (Ok(code), _) => Err(RunError::Exit(code)),
+            (Err(why), _) => Err(RunError::Stopped(why)),
         };
         let run =
             TaskRun { attempt: attempt.0, staged: staged.id, exit_code: status.ok(), ..TaskRun::default() };
@@ -129,7 +126,7 @@ impl<'a> Receiver<'a> {
     fn record(
         &self,
         run: TaskRun,
-        outcome: Result<Output, String>,
+        outcome: Result<Output, RunError>,
         log: &[u8],
         mut staged: Staged,
     ) -> Result<(), Failure> {
@@ -143,7 +140,7 @@ impl<'a> Receiver<'a> {
             if let Err(error) = files.write_log(task, log) {
                 scheduler.tally.pause(JobError::at(&files.0)(error));
             }
-            let outcome = outcome.and_then(|output| results.objection(task, &output).map_or(Ok(output), Err));
+            let outcome = outcome.and_then(|output| results.check(task, &output).map(|()| output));
             scheduler.finish(self.lease, run, outcome);
             staged.is_kept = scheduler.tally.tasks()[task as usize].state == TaskState::Done;
         })?)
