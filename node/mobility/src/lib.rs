@@ -2,3 +2,14 @@
 
 pub mod migration;
 pub mod resale;
+
+use alloy_primitives::B256;
+use sublet_core::EngineError;
+use sublet_runtime::JobEnd;
+
+/// Logs the failure of a lease's job as `problem`.
+fn job_end(lease: B256, problem: &str, done: Result<(), EngineError>) -> JobEnd {
+    let Err(error) = done else { return JobEnd::Done };
+    tracing::warn!(%lease, %error, "{problem}");
+    JobEnd::Failed
+}

@@ -9,7 +9,7 @@ use sublet_buyer::hooks::{BuyerHook, Screen};
 use sublet_chain::{Call, PaymentCall, TxReport};
 use sublet_core::{
     Core, EngineError,
-    error::{Kind, ServiceError, WalletError},
+    error::{Kind, ServiceError},
 };
 use sublet_infra::BidPolicy;
 use sublet_market::{
@@ -82,6 +82,7 @@ pub struct Sponsors {
 }
 
 impl Sponsors {
+    /// `floor` is what a maker must have free for its orders to count.
     pub fn new(core: Arc<Core>, floor: u128) -> Self {
         Self { core, floor, turn: tokio::sync::Mutex::default() }
     }
@@ -103,10 +104,7 @@ impl Sponsors {
             return Err(SponsorError::BelowFloor { floor: self.floor }.into());
         }
         let _turn = self.turn.lock().await;
-        let there = self.core.chain.balances(account.maker()).await?.wallet;
-        if there < amount {
-            return Err(WalletError::TransferUnfunded { wallet: account.maker(), there, amount }.into());
-        }
+        crate::require_funds(&self.core, amount).await?;
         self.core.store.put_meta(IS_SPONSOR, &true)?;
         account.execute(Call::Payment(PaymentCall::ApproveVouchers { amount })).await?;
         account.execute(Call::Payment(PaymentCall::CreateVoucher { terms, amount })).await?;
@@ -161,12 +159,7 @@ impl Sponsors {
 
     /// Collects what ended vouchers have left, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut runner = Runner::every(REFUND_EVERY, &stop);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.refund_ended())).await {
-                tracing::warn!(%error, "cannot list the vouchers; trying again later");
-            }
-        }
+        Runner::every(REFUND_EVERY, &stop).interruptible().run("vouchers", || self.refund_ended()).await;
     }
 
     async fn refund_ended(&self) -> Result<(), EngineError> {

@@ -1,5 +1,7 @@
 //! [`MigrationError`].
 
+use std::io;
+
 use alloy_primitives::B256;
 use sublet_core::error::{Kind, ServiceError};
 use sublet_market::amount::format_duration;
@@ -30,6 +32,8 @@ pub(crate) enum MigrationError {
     SameProvider,
     #[error("a resold machine cannot migrate: rent another one with --no-sublet, and copy your data to it")]
     Resold,
+    #[error("a confidential machine cannot migrate: rent another one, and copy the data with `sublet cp`")]
+    Confidential,
     #[error("the machine stays where it is: {why}")]
     NoDestination { why: &'static str },
     #[error("the new provider says: {no}")]
@@ -42,10 +46,10 @@ pub(crate) enum MigrationError {
     LeftLate,
     #[error("the source provider has not signed yet")]
     Unsigned,
-    #[error("the machine's transfer was interrupted: {error}")]
-    CutOff { error: String },
-    #[error("cannot write the incoming machine: {error}")]
-    CannotWrite { error: String },
+    #[error("the machine's transfer was interrupted: {0}")]
+    CutOff(io::Error),
+    #[error("cannot write the incoming machine: {0}")]
+    CannotWrite(io::Error),
     #[error("the machine did not arrive in time")]
     ArrivedLate,
     #[error("{why}")]
@@ -64,14 +68,15 @@ impl ServiceError for MigrationError {
             | Self::TooLittleTime { .. }
             | Self::SameProvider
             | Self::Resold
+            | Self::Confidential
             | Self::NoDestination { .. }
             | Self::BeingRestored => Kind::Invalid,
             Self::DestinationSays { .. }
             | Self::ActivationUnconfirmed
             | Self::LeftLate
             | Self::Unsigned
-            | Self::CutOff { .. }
-            | Self::CannotWrite { .. }
+            | Self::CutOff(_)
+            | Self::CannotWrite(_)
             | Self::ArrivedLate
             | Self::SignatureDeferred { .. }
             | Self::SourceBusy { .. } => Kind::Unavailable,

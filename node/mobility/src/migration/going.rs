@@ -10,7 +10,11 @@ use tokio_util::sync::CancellationToken;
 
 /// Machines that are going over at this moment. A node that is started again knows of none: they run on here.
 #[derive(Default)]
-pub(crate) struct Going(Mutex<HashMap<B256, Journey>>);
+pub(crate) struct Going {
+    journeys: Mutex<HashMap<B256, Journey>>,
+    /// Held while any machine is released or taken back.
+    pub(super) turn: tokio::sync::Mutex<()>,
+}
 
 /// One of them.
 #[derive(Default)]
@@ -32,7 +36,7 @@ pub(crate) struct Stream<'a> {
 
 impl Going {
     pub(crate) fn open(&self, lease: B256) -> Stream<'_> {
-        let mut all = self.0.lock();
+        let mut all = self.journeys.lock();
         let one = all.entry(lease).or_default();
         one.streams = one.streams.saturating_add(1);
         Stream { going: self, lease, cut: one.cut.clone() }
@@ -40,12 +44,12 @@ impl Going {
 
     /// Whether a machine is on its way.
     pub(crate) fn has(&self, lease: &B256) -> bool {
-        self.0.lock().contains_key(lease)
+        self.journeys.lock().contains_key(lease)
     }
 
     /// What was sent of a machine that stands still.
     pub(crate) fn sent(&self, lease: &B256) -> Option<Sent> {
-        self.0.lock().get(lease).and_then(|one| one.sent)
+        self.journeys.lock().get(lease).and_then(|one| one.sent)
     }
 
     /// Gives a machine that is on its way a second to have left: its destination may have the last byte before that is noted here.
@@ -59,7 +63,7 @@ impl Going {
     }
 
     pub(crate) fn note_sent(&self, lease: B256, sent: Option<Sent>) {
-        if let Some(one) = self.0.lock().get_mut(&lease) {
+        if let Some(one) = self.journeys.lock().get_mut(&lease) {
             one.sent = sent;
         }
     }
@@ -67,7 +71,7 @@ impl Going {
 
 impl Drop for Stream<'_> {
     fn drop(&mut self) {
-        let mut all = self.going.0.lock();
+        let mut all = self.going.journeys.lock();
         if let Some(one) = all.get_mut(&self.lease) {
             one.streams = one.streams.saturating_sub(1);
             if one.streams == 0 {

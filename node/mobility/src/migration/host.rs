@@ -9,24 +9,33 @@ use sublet_core::{
     EngineError,
     moves::{answer_with, never},
 };
-use sublet_market::{LeaseState, MoveAnswer, MoveProgress, MoveRequest, inquiry::Inquiry};
+use sublet_market::{LeaseState, MoveAnswer, MoveProgress, MoveRequest};
 use sublet_p2p::TunnelStream;
-use sublet_provider::{inquiries, machines::Machines, step::Step, transfers::Transfers};
-use sublet_runtime::{JobEnd, Jobs};
+use sublet_provider::{machines::Machines, step::Step, transfers::Transfers};
+use sublet_runtime::Jobs;
 use sublet_store::{ChainLease, Promise};
 
 use super::{
-    destination::{Destination, activation::is_unrecorded},
-    record::Records,
+    destination,
+    going::Going,
+    progress::Board,
+    record::{Records, is_unrecorded},
     source::{Source, cold::while_leaving},
-    state::State,
 };
+use crate::job_end;
 
 /// The provider's side of migrations. Clones share their state.
 #[derive(Clone, Default)]
-pub struct Host(Arc<State>);
+pub struct Host {
+    progress: Arc<Board>,
+    going: Arc<Going>,
+}
 
 impl Host {
+    pub(super) fn source<'a>(&'a self, machines: &'a Machines) -> Source<'a> {
+        Source { core: machines.core(), machines, progress: &self.progress, going: &self.going }
+    }
+
     /// Answers what the peer `node` asks for because a machine moves.
     pub(crate) async fn take_migration(
         &self,
@@ -35,10 +44,12 @@ impl Host {
         request: MoveRequest,
         mut stream: TunnelStream,
     ) {
-        let (source, destination) = (Source::new(machines, &self.0), Destination::new(machines, &self.0));
+        let source = self.source(machines);
         let answer = match request {
-            MoveRequest::Order(order) => destination.note_order(node, order, false, false),
-            MoveRequest::OrderLive { order, or_cold } => destination.note_order(node, order, true, or_cold),
+            MoveRequest::Order(order) => destination::note_order(machines.core(), node, order, false, false),
+            MoveRequest::OrderLive { order, or_cold } => {
+                destination::note_order(machines.core(), node, order, true, or_cold)
+            }
             MoveRequest::Live { order, form } => source.leave_running(node, &order, &form).await,
             MoveRequest::Disk { order } => return source.serve_disk(node, &order, stream).await,
             MoveRequest::Memory { order } => return source.serve_memory(node, &order, stream).await,
@@ -62,55 +73,36 @@ impl Host {
         };
         answer_with(&mut stream, &answer.unwrap_or_else(|no| no)).await;
     }
-
-    /// Answers inquiries about images, and leaves the others to the provider.
-    pub(super) async fn take_inquiry(
-        &self,
-        machines: &Machines,
-        node: B256,
-        inquiry: Inquiry,
-        mut stream: TunnelStream,
-    ) {
-        let source = Source::new(machines, &self.0);
-        match inquiry {
-            Inquiry::ImageFiles { order, digest } => source.serve_image(node, &order, &digest, stream).await,
-            Inquiry::Image { lease } => match source.image_of(node, lease).await {
-                Ok(reply) => answer_with(&mut stream, &reply).await,
-                Err(no) => answer_with(&mut stream, &no).await,
-            },
-            other => inquiries::answer(&machines.core().store, node, other, stream).await,
-        }
-    }
 }
 
 #[async_trait]
 impl Transfers for Host {
     fn while_leaving(&self, promise: &Promise, instance: Option<&InstanceState>, now: u64) -> Option<Step> {
-        Some(while_leaving(promise.departure.as_ref()?, instance, self.0.going.has(&promise.id), now))
+        Some(while_leaving(promise.departure.as_ref()?, instance, self.going.has(&promise.id), now))
     }
 
     fn progress(&self, lease: B256) -> Option<MoveProgress> {
-        self.0.progress.of(lease)
+        self.progress.of(lease)
     }
 
     async fn fetch(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
-        Destination::new(machines, &self.0).fetch(lease).await
+        destination::fetch(machines, &self.progress, lease).await
     }
 
     async fn ready_to_start(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
-        Destination::new(machines, &self.0).ready_to_start(lease).await
+        destination::ready_to_start(machines, lease).await
     }
 
     async fn activate(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
-        Destination::new(machines, &self.0).activate(lease).await
+        Records { core: machines.core() }.activate(lease).await
     }
 
     async fn pack(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
-        Source::new(machines, &self.0).pack(lease).await
+        self.source(machines).pack(lease).await
     }
 
     async fn take_back(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
-        Source::new(machines, &self.0).take_back(lease).await
+        self.source(machines).take_back(lease).await
     }
 
     /// Records the migrations that were activated without their record.
@@ -129,16 +121,10 @@ impl Transfers for Host {
             // lease is paid up to its start.
             let activated_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
             let machines = Arc::clone(machines);
-            let state = Arc::clone(&self.0);
             let id = promise.id;
             jobs.start(id, async move {
-                match Destination::new(&machines, &state).record_move(id, activated_at).await {
-                    Ok(()) => JobEnd::Done,
-                    Err(error) => {
-                        tracing::warn!(lease = %id, %error, "a migration is not on record yet; trying again");
-                        JobEnd::Failed
-                    }
-                }
+                let recorded = Records { core: machines.core() }.record_move(id, activated_at).await;
+                job_end(id, "a migration is not on record yet; trying again", recorded)
             });
         }
         Ok(())

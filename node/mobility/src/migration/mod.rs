@@ -18,13 +18,11 @@ mod error;
 pub mod evacuate;
 mod going;
 pub mod host;
-mod image;
 mod progress;
-pub(super) mod record;
+pub(crate) mod record;
 mod requests;
 mod source;
 mod start;
-mod state;
 pub mod tenant;
 pub mod tracker;
 
@@ -47,6 +45,7 @@ pub struct Migrations {
 }
 
 impl Migrations {
+    /// `host` is the one that the provider has.
     pub fn new(core: Arc<Core>, buyer: Arc<Buyer>, host: Host) -> Self {
         Self { core, buyer, host, moving: tokio::sync::Mutex::default(), blocked: Blocked::default() }
     }

@@ -3,7 +3,7 @@
 //! The destination sends it in one transaction with its lease's activation. If the source does not sign at once, the record
 //! follows later. For a resold machine, the reseller sends it.
 
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_base::failpoint;
@@ -13,20 +13,57 @@ use sublet_core::{
     moves::{ask, is_signed, never, not_now},
 };
 use sublet_market::{Migration, MoveAnswer, MoveOrder, MoveRequest, OrderSignature, migration::charge};
-use sublet_store::{ChainLease, Promise};
+use sublet_provider::promises;
+use sublet_store::{Arrival, ChainLease, Promise};
+use tokio::time::timeout;
 
 use super::source::cold::has_begun;
 use crate::migration::error::MigrationError;
 
 /// What two nodes may differ by in their reckoning of the chain's time, seconds.
 const CLOCKS: u64 = 30;
+/// How long a machine runs unpaid for the signature of its source.
+const SIGNED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Signs and sends records.
+/// Signs and sends records, and activates the leases of machines that have arrived.
 pub(crate) struct Records<'a> {
     pub(crate) core: &'a Core,
 }
 
 impl Records<'_> {
+    /// The step that begins the billing: of a machine that has come from another provider, with the record of that.
+    pub(super) async fn activate(&self, id: B256) -> Result<(), EngineError> {
+        let promise = self.core.store.get::<Promise>(id.as_slice())?;
+        let record = promise.and_then(|promise| record_of(&promise, 0));
+        if let Some((order, migration)) = record.filter(|_| self.core.chain.records_moves()) {
+            let sent = self.activate_and_record(order, migration).await;
+            // Either way: a reorganisation may have taken an earlier one back.
+            note_arrival(self.core, id, |arrival| arrival.recorded = sent.is_ok())?;
+            let Err(error) = sent else { return Ok(()) };
+            tracing::info!(lease = %id, %error, "the lease is activated without the record of the migration, which follows");
+        }
+        promises::transact(self.core, Call::Activate { id }, id).await
+    }
+
+    async fn activate_and_record(&self, order: MoveOrder, migration: Migration) -> Result<(), EngineError> {
+        let signed = timeout(SIGNED_WITHIN, self.signatures(order, migration)).await;
+        let signatures = signed.map_err(|_| MigrationError::Unsigned)??.ok_or(MigrationError::Unsigned)?;
+        let activation = self.core.account.sign_digest(self.core.chain.activation_digest(order.to)).await?;
+        let call = Call::ActivateAndRecord { migration, signatures, activation };
+        promises::transact(self.core, call, order.to).await
+    }
+
+    pub(super) async fn record_move(&self, id: B256, activated_at: u64) -> Result<(), EngineError> {
+        let promise = self.core.store.get::<Promise>(id.as_slice())?.filter(is_unrecorded);
+        let Some((order, migration)) = promise.and_then(|promise| record_of(&promise, 0)) else {
+            return Ok(());
+        };
+        // The source's reckoning of the chain's time may be ahead of the next block.
+        let started_at = activated_at.max(migration.stopped_at);
+        self.put_on_record(order, Migration { started_at, ..migration }).await?;
+        note_arrival(self.core, id, |arrival| arrival.recorded = true)
+    }
+
     /// Puts this provider's name to the record of a machine that it has released, or that it runs for another provider.
     pub(crate) async fn sign_record(
         &self,
@@ -125,7 +162,7 @@ impl Records<'_> {
     }
 
     /// The signatures of a record, the source's first; `None` where the other provider never signs it.
-    pub(crate) async fn signatures(
+    async fn signatures(
         &self,
         order: MoveOrder,
         migration: Migration,
@@ -168,6 +205,40 @@ impl Records<'_> {
         }
         Ok(())
     }
+}
+
+/// The record of a machine that has come, with its buyer's order; `started_at` as in [`Migration`].
+fn record_of(promise: &Promise, started_at: u64) -> Option<(MoveOrder, Migration)> {
+    let arrival = promise.arrival.as_ref()?;
+    let order = arrival.order;
+    let left = arrival.release?.left;
+    let migration = Migration {
+        machine: left.machine,
+        from_lease: order.from,
+        to_lease: order.to,
+        constraints: promise.spec.hash_struct(),
+        stopped_at: left.stopped_at,
+        started_at,
+        performance: left.performance,
+        charge: left.charge,
+    };
+    Some((order, migration))
+}
+
+pub(super) fn is_unrecorded(promise: &Promise) -> bool {
+    promise.arrival.as_ref().is_some_and(|arrival| arrival.release.is_some() && !arrival.recorded)
+}
+
+pub(super) fn note_arrival(
+    core: &Core,
+    id: B256,
+    change: impl FnOnce(&mut Arrival),
+) -> Result<(), EngineError> {
+    promises::update(&core.store, id, |promise| {
+        if let Some(arrival) = &mut promise.arrival {
+            change(arrival);
+        }
+    })
 }
 
 /// Whether a record has the charge of a lease with this rate and start, and a stop within `during`.

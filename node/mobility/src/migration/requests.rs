@@ -7,7 +7,7 @@ use sublet_market::{
     inquiry::{Inquiry, Reply},
 };
 use sublet_p2p::TunnelStream;
-use sublet_provider::Provider;
+use sublet_provider::{Provider, inquiries};
 
 use super::{Migrations, evacuate::Evacuation};
 
@@ -60,14 +60,20 @@ impl Migrations {
             }
             _ => None,
         };
-        match (as_buyer, provider) {
-            (Some(reply), _) => answer_with(&mut stream, &reply).await,
-            (None, Some(provider)) => {
-                self.host.take_inquiry(provider.machines(), node, inquiry, stream).await
-            }
-            (None, None) => {
-                answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
-            }
+        if let Some(reply) = as_buyer {
+            return answer_with(&mut stream, &reply).await;
+        }
+        let Some(provider) = provider else {
+            return answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await;
+        };
+        let source = self.host.source(provider.machines());
+        match inquiry {
+            Inquiry::ImageFiles { order, digest } => source.serve_image(node, &order, &digest, stream).await,
+            Inquiry::Image { lease } => match source.image_of(node, lease).await {
+                Ok(reply) => answer_with(&mut stream, &reply).await,
+                Err(no) => answer_with(&mut stream, &no).await,
+            },
+            other => inquiries::answer(&self.core.store, node, other, stream).await,
         }
     }
 }

@@ -76,7 +76,7 @@ impl Migrations {
             return Err(MigrationError::Managed { deployment }.into());
         }
         if purchase.spec.traits.value(sublet_infra::confidential::TEE).is_some() {
-            return Err(sublet_trust::confidential::ConfidentialError::Migration.into());
+            return Err(MigrationError::Confidential.into());
         }
         if purchase.stopped {
             return Err(MigrationError::Stopped { id }.into());

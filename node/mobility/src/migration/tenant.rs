@@ -10,6 +10,7 @@ use sublet_store::{ChainLease, Purchase};
 
 use super::tracker::{Tracker, arrival::COMPLETE_WITHIN};
 
+/// The buyer's side of migrations. Its state is in the store.
 pub struct Tenant;
 
 #[async_trait]

@@ -1,7 +1,7 @@
 //! Machines of partners beside those of this host, as one backend: what is done to a machine that is sublet is done by the lease in
 //! which it stands.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
@@ -26,11 +26,6 @@ use super::Resale;
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// This host's backend with the machines of partners.
-pub(crate) struct Partners {
-    resale: Arc<Resale>,
-}
-
 fn passing(error: EngineError) -> AdapterError {
     match error {
         EngineError::Adapter(error) => error,
@@ -45,21 +40,13 @@ fn gone() -> AdapterError {
     AdapterError::permanent("the upstream provider has ended its lease", "see `sublet lease list` for why")
 }
 
-impl Partners {
-    pub(crate) fn new(resale: Arc<Resale>) -> Self {
-        Self { resale }
-    }
-
-    fn own(&self) -> &dyn Backend {
-        self.resale.own.as_ref()
-    }
-
+impl Resale {
     fn bought(&self, lease: B256) -> Result<Option<Purchase>, AdapterError> {
-        self.resale.bought_for(lease).map_err(passing)
+        self.bought_for(lease).map_err(passing)
     }
 
     fn state_of(&self, purchase: &Purchase) -> Result<LeaseState, AdapterError> {
-        let record = self.resale.core.store.get::<ChainLease>(purchase.id.as_slice());
+        let record = self.core.store.get::<ChainLease>(purchase.id.as_slice());
         Ok(record.map_err(|e| passing(e.into()))?.map_or(LeaseState::None, |lease| lease.view.state))
     }
 
@@ -107,30 +94,23 @@ impl Partners {
         if self.state_of(&purchase)? != LeaseState::Active {
             return Ok(());
         }
-        self.resale.buyer.set_power(purchase.id, power).await.map_err(passing)
-    }
-
-    /// Lets the lease end in which a machine stands. Whether there was one.
-    fn release(&self, lease: B256) -> Result<bool, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return Ok(false) };
-        self.resale.buyer.release(purchase.id).map_err(passing)?;
-        Ok(true)
+        self.buyer.set_power(purchase.id, power).await.map_err(passing)
     }
 }
 
 #[async_trait]
-impl Backend for Partners {
+impl Backend for Resale {
     fn kind(&self) -> &'static str {
-        self.own().kind()
+        self.own.kind()
     }
 
     fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
-        self.own().facts(largest)
+        self.own.facts(largest)
     }
 
     /// A resold machine may have capabilities that this host lacks. For those, each call finds out.
     fn capabilities(&self) -> Capabilities<'_> {
-        let mut can = self.own().capabilities();
+        let mut can = self.own.capabilities();
         can.catalog = Some(self);
         can.pre_boot = can.pre_boot.and(Some(self));
         can.watchdog = can.watchdog.and(Some(self));
@@ -145,42 +125,42 @@ impl Backend for Partners {
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
-        self.own().check().await
+        self.own.check().await
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
-        self.own().capacity().await
+        self.own.capacity().await
     }
 
     /// The partner judges what is sublet, when it is asked.
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        if is_sublet(&spec.traits) { Ok(()) } else { self.own().validate(spec, manifest).await }
+        if is_sublet(&spec.traits) { Ok(()) } else { self.own.validate(spec, manifest).await }
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
         if is_sublet(&order.traits) {
             return self.until_running(order.lease).await;
         }
-        self.own().provision(order).await
+        self.own.provision(order).await
     }
 
     async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
         if self.bought(lease)?.is_some() {
             return self.until_running(lease).await;
         }
-        self.own().resume(lease).await
+        self.own.resume(lease).await
     }
 
     async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
         match self.bought(lease)? {
             Some(purchase) => self.instance(&purchase),
-            None => self.own().describe(lease).await,
+            None => self.own.describe(lease).await,
         }
     }
 
     async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
-        let mut all = self.own().list().await?;
-        let bought = self.resale.core.store.all::<Purchase>().map_err(|e| passing(e.into()))?;
+        let mut all = self.own.list().await?;
+        let bought = self.core.store.all::<Purchase>().map_err(|e| passing(e.into()))?;
         for purchase in
             bought.iter().filter(|purchase| purchase.serves.is_some() && purchase.ending.is_none())
         {
@@ -191,15 +171,15 @@ impl Backend for Partners {
     }
 
     async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return self.own().logs(lease, lines).await };
-        let mut all = self.resale.buyer.console(purchase.id).await.map_err(passing)?;
+        let Some(purchase) = self.bought(lease)? else { return self.own.logs(lease, lines).await };
+        let mut all = self.buyer.console(purchase.id).await.map_err(passing)?;
         Ok(all.split_off(all.len().saturating_sub(lines)))
     }
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         match self.bought(lease)? {
-            Some(purchase) => self.resale.buyer.connect(purchase.id, port).await.map_err(passing),
-            None => self.own().connect(lease, port).await,
+            Some(purchase) => self.buyer.connect(purchase.id, port).await.map_err(passing),
+            None => self.own.connect(lease, port).await,
         }
     }
 
@@ -207,92 +187,92 @@ impl Backend for Partners {
         if self.bought(lease)?.is_some() {
             return self.set_power(lease, Power::Stop).await;
         }
-        self.own().stop(lease).await
+        self.own.stop(lease).await
     }
 
     async fn reboot(&self, lease: B256) -> Result<Instance, AdapterError> {
         if self.bought(lease)?.is_none() {
-            return self.own().reboot(lease).await;
+            return self.own.reboot(lease).await;
         }
         self.set_power(lease, Power::Reboot).await?;
         self.until_running(lease).await
     }
 
     async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
-        if self.release(lease)? { Ok(()) } else { self.own().deprovision(lease).await }
+        if self.release_bought(lease).map_err(passing)? { Ok(()) } else { self.own.deprovision(lease).await }
     }
 }
 
 #[async_trait]
-impl Catalog for Partners {
+impl Catalog for Resale {
     async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        let mut wares = match self.own().capabilities().catalog {
+        let mut wares = match self.own.capabilities().catalog {
             Some(catalog) => catalog.wares().await?,
             None => Vec::new(),
         };
-        wares.extend(self.resale.wares().await.map_err(passing)?);
+        wares.extend(self.resold_offers().await.map_err(passing)?);
         Ok(wares)
     }
 }
 
 #[async_trait]
-impl PreBoot for Partners {
+impl PreBoot for Resale {
     async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
         if is_sublet(&order.traits) {
             Ok(())
         } else {
-            self.own().capabilities().pre_boot()?.prepare(order).await
+            self.own.capabilities().pre_boot()?.prepare(order).await
         }
     }
 }
 
 #[async_trait]
-impl Watchdog for Partners {
+impl Watchdog for Resale {
     /// What is bought ends by itself when its funds do.
     async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
         if self.bought(lease)?.is_some() {
             Ok(())
         } else {
-            self.own().capabilities().watchdog()?.stop_after(lease, left).await
+            self.own.capabilities().watchdog()?.stop_after(lease, left).await
         }
     }
 }
 
 #[async_trait]
-impl PortChanges for Partners {
+impl PortChanges for Resale {
     async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
-            return self.own().capabilities().port_changes()?.change_ports(lease, change).await;
+            return self.own.capabilities().port_changes()?.change_ports(lease, change).await;
         };
-        self.resale.buyer.change_ports(purchase.id, change).await.map(drop).map_err(passing)
+        self.buyer.change_ports(purchase.id, change).await.map(drop).map_err(passing)
     }
 }
 
 #[async_trait]
-impl Udp for Partners {
+impl Udp for Resale {
     async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
-            return self.own().capabilities().udp()?.connect_udp(lease, port).await;
+            return self.own.capabilities().udp()?.connect_udp(lease, port).await;
         };
-        self.resale.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
+        self.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
     }
 }
 
 #[async_trait]
-impl SerialConsole for Partners {
+impl SerialConsole for Resale {
     async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
-            return self.own().capabilities().console()?.console(lease).await;
+            return self.own.capabilities().console()?.console(lease).await;
         };
-        self.resale.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
+        self.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
     }
 }
 
 #[async_trait]
-impl Isolation for Partners {
+impl Isolation for Resale {
     async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
         if self.bought(lease)?.is_none() {
-            return self.own().capabilities().isolation()?.isolate(lease, isolated).await;
+            return self.own.capabilities().isolation()?.isolate(lease, isolated).await;
         }
         let problem = format!("the machine of lease {lease} is another provider's, who alone can cut it off");
         Err(AdapterError::permanent(problem, "end the lease with `sublet lease close`"))
@@ -300,13 +280,13 @@ impl Isolation for Partners {
 }
 
 #[async_trait]
-impl Meter for Partners {
+impl Meter for Resale {
     /// What the partner has last signed of it.
     async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
-            return self.own().capabilities().meter()?.usage(lease).await;
+            return self.own.capabilities().meter()?.usage(lease).await;
         };
-        let store = &self.resale.core.store;
+        let store = &self.core.store;
         let last = || -> Result<Option<Usage>, EngineError> {
             let log = store.find::<UsageLog>(purchase.id.as_slice())?;
             let Some(number) = log.and_then(|log| log.next.checked_sub(1)) else { return Ok(None) };
@@ -323,30 +303,30 @@ impl Meter for Partners {
 }
 
 #[async_trait]
-impl Snapshots for Partners {
+impl Snapshots for Resale {
     fn max_snapshots(&self) -> Option<u32> {
-        self.own().capabilities().snapshots?.max_snapshots()
+        self.own.capabilities().snapshots?.max_snapshots()
     }
 
     async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
-            return self.own().capabilities().snapshots()?.snapshots(lease, action).await;
+            return self.own.capabilities().snapshots()?.snapshots(lease, action).await;
         };
-        self.resale.buyer.snapshots(purchase.id, action).await.map_err(passing)
+        self.buyer.snapshots(purchase.id, action).await.map_err(passing)
     }
 }
 
 #[async_trait]
-impl KeptDisks for Partners {
+impl KeptDisks for Resale {
     async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        if self.release(lease)? {
+        if self.release_bought(lease).map_err(passing)? {
             Ok(())
         } else {
-            self.own().capabilities().kept_disks()?.retire(lease).await
+            self.own.capabilities().kept_disks()?.retire(lease).await
         }
     }
 
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        self.own().capabilities().kept_disks()?.kept().await
+        self.own.capabilities().kept_disks()?.kept().await
     }
 }

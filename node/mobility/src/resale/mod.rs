@@ -17,8 +17,6 @@
 //! others. So no chain is longer than this, and none leads back.
 
 mod backend;
-mod buy;
-mod error;
 mod reconcile;
 mod sell;
 
@@ -32,11 +30,10 @@ use sublet_infra::BidPolicy;
 use sublet_market::{
     Offer, OfferTerms, Quote, Resources, TradeTerms, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
+    storage,
 };
 use sublet_provider::commitments::{self, Commitments};
 use sublet_store::{OfferTemplate, Purchase, SUBLET, is_sublet};
-
-use self::backend::Partners;
 
 /// A partner has so many seconds less to start a machine than this node: should it never start, there is time to give the lease
 /// up that depends on it, at the price of an early exit.
@@ -118,7 +115,7 @@ fn sold_on(own: &OfferTerms, partner: &Offer, settings: &ResaleSettings) -> Opti
     (min_duration <= max_duration && activate_within <= MAX_ACTIVATE_WITHIN_SECONDS).then_some(terms)
 }
 
-/// What is known of machines on other hosts that this node lets.
+/// Resells other providers' machines. As a [`Backend`] it has them beside this host's own.
 pub struct Resale {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
@@ -132,6 +129,7 @@ pub struct Resale {
 }
 
 impl Resale {
+    /// `own` runs this host's machines.
     pub fn new(
         core: &Arc<Core>,
         buyer: Arc<Buyer>,
@@ -148,11 +146,6 @@ impl Resale {
         })
     }
 
-    /// This host's machines with those of partners.
-    pub fn backend(self: &Arc<Self>) -> Arc<dyn Backend> {
-        Arc::new(Partners::new(Arc::clone(self)))
-    }
-
     /// The purchase whose machine is that of a lease of ours, unless it is to end.
     fn bought_for(&self, lease: B256) -> Result<Option<Purchase>, EngineError> {
         let all = self.core.store.all::<Purchase>()?.into_iter();
@@ -162,20 +155,21 @@ impl Resale {
         Ok(all.filter(Purchase::is_open).find(is_it))
     }
 
+    /// Lets the lease end that serves a lease of ours. Returns whether there was one.
+    fn release_bought(&self, lease: B256) -> Result<bool, EngineError> {
+        let Some(purchase) = self.bought_for(lease)? else { return Ok(false) };
+        self.buyer.release(purchase.id)?;
+        Ok(true)
+    }
+
     /// What can be let of partners: nothing while anything of this host is left.
-    async fn wares(&self) -> Result<Vec<Ware>, EngineError> {
+    async fn resold_offers(&self) -> Result<Vec<Ware>, EngineError> {
         let Some(settings) = &self.settings else { return Ok(Vec::new()) };
         let capacity = self.own.capacity().await?;
         let commitments = Commitments::read(&self.core.store)?;
         let free = commitments::free(capacity, &commitments, &Resources::default());
-        let templates = self
-            .core
-            .store
-            .all::<OfferTemplate>()?
-            .into_iter()
-            .filter(|it| it.terms.unit != sublet_market::storage::UNIT);
-        let own: Vec<_> =
-            templates.filter(|template| !template.cancelled && !is_sublet(&template.terms.traits)).collect();
+        let mut own = self.core.store.all::<OfferTemplate>()?;
+        own.retain(|it| it.terms.unit != storage::UNIT && !it.cancelled && !is_sublet(&it.terms.traits));
         let is_left = |template: &OfferTemplate| {
             template.terms.units > commitments.units_held(template.series)
                 && free.covers(&template.terms.unit)

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use alloy_primitives::B256;
 use sublet_core::EngineError;
 use sublet_market::{Migration, migration::charge};
-use sublet_runtime::{JobEnd, Jobs};
+use sublet_runtime::Jobs;
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Resale, SPARE};
-use crate::migration::{record::Records, tracker::Tracker};
+use crate::{
+    job_end,
+    migration::{record::Records, tracker::Tracker},
+};
 
 /// How much more must be set aside for the top-ups of what is bought, so that it lasts as long as what is sold; base units.
 fn missing(purchase: &Purchase, sold: &ChainLease, bought: &ChainLease) -> u128 {
@@ -41,13 +44,12 @@ impl Resale {
             if !serves.recorded && self.core.chain.records_moves() {
                 let (engine, id) = (Arc::clone(self), purchase.id);
                 jobs.start(id, async move {
-                    match engine.record_place(purchase, sold.view.rate, since).await {
-                        Ok(()) => JobEnd::Done,
-                        Err(error) => {
-                            tracing::warn!(lease = %id, %error, "it is not on record yet where a machine runs that is sublet; trying again");
-                            JobEnd::Failed
-                        }
-                    }
+                    let recorded = engine.record_place(purchase, sold.view.rate, since).await;
+                    job_end(
+                        id,
+                        "it is not on record yet where a machine runs that is sublet; trying again",
+                        recorded,
+                    )
                 });
             }
         }

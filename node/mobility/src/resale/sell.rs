@@ -8,9 +8,13 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::Connection;
+use sublet_base::phase::BuyerPhase;
 use sublet_buyer::NewBid;
 use sublet_chain::Call;
-use sublet_core::{EngineError, error::Kind};
+use sublet_core::{
+    EngineError,
+    error::{Kind, ServiceError},
+};
 use sublet_market::{
     Accept, Decline, DeclineCode, Resources, Signed, TradeTerms, Traits, manifest::image_trait,
 };
@@ -24,9 +28,7 @@ use sublet_runtime::Jobs;
 use sublet_store::{Promise, Purchase, Sublease};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    BID_LIFE, HEAD_START, Resale, ResaleSettings, SPARE, error::ResaleError, first_hand, is_of_the_machine,
-};
+use super::{BID_LIFE, HEAD_START, Resale, ResaleSettings, SPARE, first_hand, is_of_the_machine};
 
 /// How long partners may take to accept. The buyer's node waits eight seconds for all of it.
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(3);
@@ -36,6 +38,16 @@ const OPENED_WITHIN: Duration = Duration::from_secs(4);
 const TURN_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const UNDER_WAY: &str = "the lease is being opened: the chain shows it in a moment";
+
+#[derive(Debug, thiserror::Error)]
+#[error("nothing is leased for {0}")]
+struct NothingLeased(B256);
+
+impl ServiceError for NothingLeased {
+    fn kind(&self) -> Kind {
+        Kind::NotFound
+    }
+}
 
 /// The bid for the machine that is promised by `accept`.
 fn bid_for(request: &Request, accept: &Accept, settings: &ResaleSettings) -> Result<NewBid, Decline> {
@@ -67,6 +79,30 @@ fn bid_for(request: &Request, accept: &Accept, settings: &ResaleSettings) -> Res
 }
 
 impl Resale {
+    /// Bids for a machine that is to be sold on, and gives the purchase once a provider has accepted: nothing where none has within
+    /// `limit`. It is settled by [`Call::SettleAll`], or lapses.
+    ///
+    /// # Errors
+    /// The bid cannot be posted.
+    async fn reserve(&self, new: NewBid, limit: Duration) -> Result<Option<Purchase>, EngineError> {
+        // A partner can accept a bid that is withdrawn at once, and then holds its capacity for nobody.
+        if self.buyer.quotes_once_funded(&new.terms, &new.policy)?.is_empty() {
+            return Ok(None);
+        }
+        let (Purchase { id, .. }, _) = self.buyer.post_bid(new).await?;
+        let deadline = Instant::now() + limit;
+        while Instant::now() < deadline {
+            let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
+            match purchase.filter(|purchase| purchase.phase != BuyerPhase::Seeking) {
+                Some(purchase) if purchase.phase == BuyerPhase::Accepted => return Ok(Some(purchase)),
+                Some(_) => break,
+                None => sleep(LOOK_EVERY).await,
+            }
+        }
+        self.buyer.release(id)?;
+        Ok(None)
+    }
+
     async fn until_opened(&self, accept: Signed<Accept>) -> Result<Signed<Accept>, Decline> {
         let deadline = Instant::now() + OPENED_WITHIN;
         while Instant::now() < deadline {
@@ -178,22 +214,21 @@ impl Reseller for Resale {
     }
 
     fn note_bought(&self, lease: B256, tx: B256) -> Result<(), EngineError> {
-        match self.bought_for(lease)? {
-            Some(purchase) => self.note_opened(purchase.id, tx),
-            None => Ok(()),
-        }
+        let Some(bought) = self.bought_for(lease)? else { return Ok(()) };
+        self.buyer.update(bought.id, |purchase| {
+            purchase.phase = BuyerPhase::Settled;
+            purchase.settle_tx = Some(tx);
+            purchase.settled_at = self.core.now();
+        })
     }
 
     fn release(&self, lease: B256) -> Result<(), EngineError> {
-        if let Some(purchase) = self.bought_for(lease)? {
-            self.buyer.release(purchase.id)?;
-        }
-        Ok(())
+        self.release_bought(lease).map(drop)
     }
 
     async fn open_host(&self, lease: B256) -> Result<Connection, EngineError> {
         let bought = self.bought_for(lease)?.and_then(|bought| Some((bought.accept?.order.node, bought.id)));
-        let (partner, id) = bought.ok_or(ResaleError::NothingLeased { lease })?;
+        let (partner, id) = bought.ok_or(NothingLeased(lease))?;
         self.buyer.open_for_tenant(partner, id).await
     }
 

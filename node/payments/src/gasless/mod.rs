@@ -83,6 +83,7 @@ pub struct Gasless {
 }
 
 impl Gasless {
+    /// Also makes itself the core's courier.
     pub fn new(core: &Arc<Core>, settings: GaslessSettings) -> Arc<Self> {
         let gasless = Arc::new(Self {
             core: Arc::clone(core),
@@ -175,7 +176,7 @@ impl Gasless {
                     tracing::info!(%relayer, tx = %report.hash, "a peer has relayed the {direction}");
                     return Ok((report, (relayer, token.base_units(fee))));
                 }
-                Err(why) => last = RelayError::NotRelayed { address: owner, direction, why },
+                Err(error) => last = error,
             }
             let mut failed = self.failed.lock();
             failed.push_front(node);
@@ -254,7 +255,7 @@ impl Gasless {
         node: B256,
         signed: SignedRelay,
         after: u64,
-    ) -> Result<Result<TxReport, String>, EngineError> {
+    ) -> Result<Result<TxReport, RelayError>, EngineError> {
         let (direction, order) = (signed.direction(), signed.order);
         let why = match inquire(&self.core, node, B256::ZERO, &Inquiry::Relay(Box::new(signed))).await {
             Ok((Reply::Noted, _)) => "it has not sent it".to_owned(),
@@ -273,7 +274,7 @@ impl Gasless {
         };
         let outcome =
             timeout(DECIDED_WITHIN, decided).await.map_err(|_| RelayError::Undecided { direction })?;
-        Ok(outcome.ok_or(why))
+        Ok(outcome.ok_or(RelayError::NotRelayed { address: order.owner, direction, why }))
     }
 
     /// The order's transaction, or none if it has expired; `None` while either can come.

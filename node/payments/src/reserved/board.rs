@@ -41,7 +41,7 @@ pub(super) type Offered = (Lot, Option<SignedSale>);
 pub struct Board {
     core: Arc<Core>,
     /// What a seller must have free in the Market, as the maker of any order must.
-    floor: u128,
+    pub(super) floor: u128,
     heard: Mutex<BTreeMap<(Address, u64), Heard>>,
 }
 

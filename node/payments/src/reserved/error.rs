@@ -85,8 +85,7 @@ pub enum ReservationError {
 
 impl ReservationError {
     /// Explains the failure of an order if the token has caused it.
-    pub(super) fn of_payment(error: impl Into<EngineError>) -> EngineError {
-        let error: EngineError = error.into();
+    pub(super) fn of_payment(error: EngineError) -> EngineError {
         error.token_refusal().map_or(error, |reason| Self::TokenRefuses { reason }.into())
     }
 }

@@ -41,22 +41,17 @@ pub struct Order {
 /// that are free.
 pub struct Holder {
     core: Arc<Core>,
-    wallet: Arc<Wallet>,
-    redeemer: Arc<Redeemer>,
+    pub(super) wallet: Arc<Wallet>,
+    pub(super) redeemer: Arc<Redeemer>,
     board: Arc<Board>,
-    floor: u128,
     announce: Notify,
 }
 
 impl Holder {
-    pub(super) fn new(
-        core: Arc<Core>,
-        wallet: Arc<Wallet>,
-        redeemer: Arc<Redeemer>,
-        board: Arc<Board>,
-        floor: u128,
-    ) -> Self {
-        Self { core, wallet, redeemer, board, floor, announce: Notify::new() }
+    pub(super) fn new(core: &Arc<Core>, board: Arc<Board>) -> Self {
+        let wallet = Arc::new(Wallet::new(Arc::clone(core)));
+        let redeemer = Arc::new(Redeemer::new(Arc::clone(core), Arc::clone(&wallet)));
+        Self { core: Arc::clone(core), wallet, redeemer, board, announce: Notify::new() }
     }
 
     /// What this account holds; nothing on a market without reservations.
@@ -70,7 +65,7 @@ impl Holder {
     /// Refuses a purchase of this cost that the node could not make.
     pub async fn check_purchase(&self, cost: u128) -> Result<(), EngineError> {
         self.wallet.require_able().await?;
-        self.wallet.require_funds(cost).await
+        crate::require_funds(&self.core, cost).await
     }
 
     /// Buys hours out of the wallet.
@@ -98,8 +93,7 @@ impl Holder {
             ReservationCall::Fill { order, units }
         });
         choose(&self.core, hours.series)?;
-        self.wallet.pay(cost, call).await.map_err(ReservationError::of_payment)?;
-        Ok(())
+        self.wallet.pay(cost, call).await.map_err(ReservationError::of_payment)
     }
 
     /// Divides tokens into those before `hour`, and those from it on.
@@ -108,8 +102,7 @@ impl Holder {
         if hour <= held.id.from || hour >= held.id.until {
             return Err(ReservationError::NoSplit { id: held.id, hour }.into());
         }
-        self.wallet.send(ReservationCall::Split { id: held.id, hour, units }).await?;
-        Ok(())
+        self.wallet.send(ReservationCall::Split { id: held.id, hour, units }).await
     }
 
     /// Gives hours to another account.
@@ -125,8 +118,7 @@ impl Holder {
         }
         let (_turn, held, units) = self.take(id, units).await?;
         self.carve(held.id, id, units).await?;
-        self.wallet.send(ReservationCall::Transfer { from, to, id, units }).await?;
-        Ok(())
+        self.wallet.send(ReservationCall::Transfer { from, to, id, units }).await
     }
 
     /// Gives the hours after the current one back to their provider, for the part of their price that the series states.
@@ -140,11 +132,7 @@ impl Holder {
         } else if terms.hour_at(now).saturating_add(1) >= id.until {
             return Err(ReservationError::LastHour { id }.into());
         }
-        self.wallet
-            .send(ReservationCall::GiveBack { id, units })
-            .await
-            .map_err(ReservationError::of_payment)?;
-        Ok(())
+        self.wallet.send(ReservationCall::GiveBack { id, units }).await.map_err(ReservationError::of_payment)
     }
 
     /// Offers hours to everybody, at a price in base units for one unit-hour.
@@ -154,8 +142,8 @@ impl Holder {
         let (seller, mut sales) = (self.core.account.maker(), self.open_sales().await?);
         if sales.len() >= MAX_OF_SELLER {
             return Err(ReservationError::TooManySales { max: MAX_OF_SELLER }.into());
-        } else if self.core.refresh_maker(seller).await?.free < self.floor {
-            return Err(ReservationError::BelowFloor { floor: self.floor }.into());
+        } else if self.core.refresh_maker(seller).await?.free < self.board.floor {
+            return Err(ReservationError::BelowFloor { floor: self.board.floor }.into());
         }
         self.carve(held.id, id, units).await?;
         let (price, salt) = (self.core.chain.deployment().unit().coins(price), u64::from_be_bytes(random()?));
@@ -250,12 +238,8 @@ impl Holder {
     }
 
     pub(super) async fn run(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(RENEW_EVERY, stop).woken_by(&self.announce);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.renew_sales())).await {
-                tracing::warn!(%error, "cannot renew the sales of reservations; trying again");
-            }
-        }
+        let runner = Runner::every(RENEW_EVERY, stop).woken_by(&self.announce).interruptible();
+        runner.run("the sales of reservations", || self.renew_sales()).await;
     }
 
     async fn renew_sales(&self) -> Result<(), EngineError> {

@@ -106,7 +106,7 @@ impl Issuer {
     pub async fn issue(&self, new: NewSeries) -> Result<u32, EngineError> {
         let terms = self.terms_of(new).await?;
         let _turn = self.wallet.turn().await;
-        self.wallet.require_funds(terms.total_bond()).await?;
+        crate::require_funds(&self.core, terms.total_bond()).await?;
         let sent = self
             .provider
             .set_aside()
@@ -114,7 +114,7 @@ impl Issuer {
             .await?
             .map_err(|fitting| ReservationError::NoRoom { fitting })?;
         if let Err(error) = self.wallet.pay(terms.total_bond(), ReservationCall::Issue(terms.clone())).await {
-            if !error.is_unclear() {
+            if !matches!(&error, EngineError::Chain(error) if error.is_unclear()) {
                 self.provider.set_aside().forget_series(&sent)?;
             }
             return Err(ReservationError::of_payment(error));
@@ -191,12 +191,7 @@ impl Issuer {
     }
 
     pub(super) async fn run(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(PASS_EVERY, stop);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.pass())).await {
-                tracing::warn!(%error, "cannot look after issued reservations; trying again");
-            }
-        }
+        Runner::every(PASS_EVERY, stop).interruptible().run("issued reservations", || self.pass()).await;
     }
 
     async fn pass(&self) -> Result<(), EngineError> {
@@ -295,8 +290,7 @@ impl Issuer {
         if is_last && !self.retire_unsold(series.number, RETIRED_AT_ONCE).await? {
             return Ok(());
         }
-        self.wallet.send(ReservationCall::Claim { series: series.number }).await?;
-        Ok(())
+        self.wallet.send(ReservationCall::Claim { series: series.number }).await
     }
 }
 

@@ -27,7 +27,6 @@ pub use self::{
     holdings::{Held, Use},
     issuer::{Issuer, NewSeries},
 };
-use self::{redeemer::Redeemer, wallet::Wallet};
 
 /// The parts of the service.
 pub struct Reserved {
@@ -37,35 +36,26 @@ pub struct Reserved {
     pub holder: Holder,
     /// This node's series, if it sells machines.
     pub issuer: Option<Arc<Issuer>>,
-    wallet: Arc<Wallet>,
-    redeemer: Arc<Redeemer>,
 }
 
 impl Reserved {
     /// The service of a node that only buys. `floor` is what a maker must have free for its orders to count.
     pub fn new(core: &Arc<Core>, floor: u128) -> Self {
-        let (wallet, board) =
-            (Arc::new(Wallet::new(Arc::clone(core))), Arc::new(Board::new(Arc::clone(core), floor)));
-        let redeemer = Arc::new(Redeemer::new(Arc::clone(core), Arc::clone(&wallet)));
-        let holder = Holder::new(
-            Arc::clone(core),
-            Arc::clone(&wallet),
-            Arc::clone(&redeemer),
-            Arc::clone(&board),
-            floor,
-        );
-        Self { board, holder, issuer: None, wallet, redeemer }
+        let board = Arc::new(Board::new(Arc::clone(core), floor));
+        Self { holder: Holder::new(core, Arc::clone(&board)), board, issuer: None }
     }
 
     /// The same for a node that may sell too.
     pub fn selling(self, core: &Arc<Core>, provider: Option<Arc<Provider>>) -> Self {
-        let issuer = provider
-            .map(|provider| Arc::new(Issuer::new(Arc::clone(core), Arc::clone(&self.wallet), provider)));
+        let issuer = provider.map(|provider| {
+            Arc::new(Issuer::new(Arc::clone(core), Arc::clone(&self.holder.wallet), provider))
+        });
         Self { issuer, ..self }
     }
 
+    /// Pays for the bids that name a reservation.
     pub fn hook(&self) -> Arc<dyn BuyerHook> {
-        self.redeemer.clone()
+        self.holder.redeemer.clone()
     }
 
     /// Looks after redemptions, sales and series until `stop`.
@@ -75,6 +65,6 @@ impl Reserved {
                 issuer.run(&stop).await;
             }
         };
-        tokio::join!(self.redeemer.run(&buyer, &stop), self.holder.run(&stop), issuing);
+        tokio::join!(self.holder.redeemer.run(&buyer, &stop), self.holder.run(&stop), issuing);
     }
 }

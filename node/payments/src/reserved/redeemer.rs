@@ -52,27 +52,19 @@ impl Redeemer {
     pub(super) async fn held(&self) -> Result<Vec<Held>, EngineError> {
         let held = holdings::read(&self.core).await?;
         if !held.is_empty() {
-            self.expect_work()?;
+            if self.core.store.meta::<bool>(IS_HOLDER)?.is_none() {
+                self.core.store.put_meta(IS_HOLDER, &true)?;
+            }
+            self.is_idle.store(false, Ordering::SeqCst);
         }
         Ok(held)
     }
 
-    fn expect_work(&self) -> Result<(), EngineError> {
-        if self.core.store.meta::<bool>(IS_HOLDER)?.is_none() {
-            self.core.store.put_meta(IS_HOLDER, &true)?;
-        }
-        self.is_idle.store(false, Ordering::SeqCst);
-        Ok(())
-    }
-
     pub(super) async fn run(&self, buyer: &Buyer, stop: &CancellationToken) {
-        let mut runner = Runner::every(SLOW, stop).woken_by(&self.wake);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.pass(buyer))).await {
-                self.is_idle.store(false, Ordering::SeqCst);
-                tracing::warn!(%error, "cannot look after redeemed reservations; trying again");
-            }
-        }
+        let pass =
+            || async { self.pass(buyer).await.inspect_err(|_| self.is_idle.store(false, Ordering::SeqCst)) };
+        let runner = Runner::every(SLOW, stop).woken_by(&self.wake).interruptible();
+        runner.run("redeemed reservations", pass).await;
     }
 
     async fn pass(&self, buyer: &Buyer) -> Result<(), EngineError> {
@@ -137,8 +129,7 @@ impl Redeemer {
             }
             Step::Release => {}
         }
-        self.wallet.send(ReservationCall::Release { bid }).await?;
-        Ok(())
+        self.wallet.send(ReservationCall::Release { bid }).await
     }
 
     async fn refund(&self, Redemption { bid, id, .. }: Redemption) -> Result<(), EngineError> {
@@ -146,8 +137,8 @@ impl Redeemer {
             Ok(true) => refunds::report(&self.core, bid, id),
             Ok(false) => Ok(()),
             Err(error) => match error.token_refusal() {
-                Some(reason) => refunds::report_blocked(&self.core, bid, id, reason),
-                None => Err(error.into()),
+                Some(reason) => refunds::report_blocked(&self.core, bid, id, &reason),
+                None => Err(error),
             },
         }
     }
@@ -159,8 +150,7 @@ impl Redeemer {
         let (units, bid) = (purchase.spec.units, Box::new(purchase.bid.order.clone()));
         holdings::choose(&self.core, id.series)?;
         refunds::expect(&self.core, purchase.id, id)?;
-        self.wallet.send(ReservationCall::Redeem { id, units, bid }).await?;
-        Ok(())
+        self.wallet.send(ReservationCall::Redeem { id, units, bid }).await
     }
 
     /// Hands the provider's offer for this bid to the buyer, or says why there is none.

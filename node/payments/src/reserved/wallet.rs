@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_chain::{Call, ChainError, ReservationCall, TxReport};
-use sublet_core::{Core, EngineError, error::WalletError};
+use sublet_chain::{Call, ReservationCall};
+use sublet_core::{Core, EngineError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::ReservationError;
@@ -44,28 +44,18 @@ impl Wallet {
         Ok(())
     }
 
-    pub(super) async fn require_funds(&self, amount: u128) -> Result<(), EngineError> {
-        let wallet = self.core.account.maker();
-        let there = self.core.chain.balances(wallet).await?.wallet;
-        if there < amount {
-            Err(WalletError::TransferUnfunded { wallet, there, amount }.into())
-        } else {
-            Ok(())
-        }
-    }
-
-    pub(super) async fn send(&self, call: ReservationCall) -> Result<TxReport, ChainError> {
-        self.core.account.execute(Call::Reservation(call)).await
+    pub(super) async fn send(&self, call: ReservationCall) -> Result<(), EngineError> {
+        Ok(self.core.account.execute(Call::Reservation(call)).await.map(drop)?)
     }
 
     /// Sends a refund, and returns whether it is paid. The first one succeeds without that if the token refuses.
-    pub(super) async fn refund(&self, bid: B256) -> Result<bool, ChainError> {
+    pub(super) async fn refund(&self, bid: B256) -> Result<bool, EngineError> {
         self.send(ReservationCall::Refund { bid }).await?;
         Ok(self.core.chain.redemption(bid).await?.is_none())
     }
 
     /// Sends a call that can take `amount` and no more.
-    pub(super) async fn pay(&self, amount: u128, call: ReservationCall) -> Result<TxReport, ChainError> {
+    pub(super) async fn pay(&self, amount: u128, call: ReservationCall) -> Result<(), EngineError> {
         self.send(ReservationCall::Approve { amount }).await?;
         self.send(call).await
     }

@@ -7,14 +7,12 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use sublet_chain::GrantLog;
-use sublet_core::{EngineError, follower::applied_block};
-use sublet_market::{GrantedAction, Voucher, clean_text};
-use sublet_runtime::Runner;
+use sublet_core::{Core, EngineError, follower::applied_block};
+use sublet_market::{GrantedAction, clean_text};
+use sublet_runtime::{Reconciler, Runner};
 use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase, StoreError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-use super::Grants;
 
 /// How often the chain is read for the audit log.
 const READ_EVERY: Duration = Duration::from_secs(5);
@@ -36,7 +34,7 @@ type Use = (B256, Address, String);
 
 /// Uses that were noted in the last minute: who asks again and again for the same is noted once.
 #[derive(Debug, Default)]
-pub(super) struct Uses(Mutex<HashMap<Use, (u64, u64)>>);
+struct Uses(Mutex<HashMap<Use, (u64, u64)>>);
 
 impl Uses {
     /// Whether one more is to be noted: how many like it were not since the last that was.
@@ -57,7 +55,7 @@ impl Uses {
 
 /// How many refusals were noted in this hour.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(Mutex<Count>);
+struct Refusals(Mutex<Count>);
 
 #[derive(Debug, Default)]
 struct Count {
@@ -83,7 +81,18 @@ impl Refusals {
     }
 }
 
-impl Grants {
+/// Writes uses and refusals to the log, at a bounded rate.
+pub(super) struct AuditLog {
+    core: Arc<Core>,
+    refusals: Refusals,
+    uses: Uses,
+}
+
+impl AuditLog {
+    pub(super) fn new(core: Arc<Core>) -> Self {
+        Self { core, refusals: Refusals::default(), uses: Uses::default() }
+    }
+
     pub(super) fn note_use(
         &self,
         node: B256,
@@ -101,11 +110,11 @@ impl Grants {
         &self,
         node: B256,
         lease: B256,
-        voucher: &Voucher,
+        account: Address,
         action: &GrantedAction,
         why: &str,
     ) {
-        let (at, account) = (self.core.now(), voucher.account);
+        let at = self.core.now();
         let Some(left_out) = self.refusals.count(at) else { return };
         let event = AuditEvent::Refused { action: action.to_string(), node, why: clean_text(why), left_out };
         if let Err(error) = self.core.store.add_to_audit(vec![AuditNote { at, lease, account, event }], None)
@@ -113,43 +122,49 @@ impl Grants {
             tracing::warn!(%lease, %account, %error, "cannot note a refusal in the audit log");
         }
     }
+}
 
-    /// Reads what is granted on this node's leases into the audit log, until `stop`.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        if !self.core.chain.has_grants() {
-            return stop.cancelled().await;
-        }
-        let mut read = None;
-        let mut caught_up_at = Instant::now();
-        let mut watched = HashMap::new();
-        let mut runner = Runner::every(READ_EVERY, &stop);
-        while runner.next().await {
-            if self.core.chain.is_resting() && caught_up_at.elapsed() < READ_AT_REST {
-                continue;
-            }
-            match self.read_grants(read, &mut watched).await {
-                Ok(until) => {
-                    read = Some(until);
-                    if applied_block(&self.core).is_ok_and(|last| until >= last) {
-                        caught_up_at = Instant::now();
-                    }
-                }
-                Err(error) => tracing::debug!(%error, "cannot read grants for the audit log; trying again"),
-            }
-        }
+/// Reads what is granted on this node's leases into the audit log, until `stop`.
+pub(super) async fn follow_grants(core: &Core, stop: &CancellationToken) {
+    if !core.chain.has_grants() {
+        return stop.cancelled().await;
     }
+    let reader = GrantReader { core, read: None, caught_up_at: Instant::now(), watched: HashMap::new() };
+    Runner::every(READ_EVERY, stop).run("grants", reader).await;
+}
 
-    /// Reads on behind the block `read`, as far as the chain is sure, and says how far that is. `watched` has the leases that
-    /// were open at the last read, with their first blocks: one that has ended since may have unread grants.
-    async fn read_grants(
-        &self,
-        read: Option<u64>,
-        watched: &mut HashMap<B256, u64>,
-    ) -> Result<u64, EngineError> {
+struct GrantReader<'a> {
+    core: &'a Core,
+    /// The last block that was read.
+    read: Option<u64>,
+    caught_up_at: Instant,
+    /// The leases that were open at the last read, with their first blocks: one that has ended since may have unread grants.
+    watched: HashMap<B256, u64>,
+}
+
+impl Reconciler for GrantReader<'_> {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        if self.core.chain.is_resting() && self.caught_up_at.elapsed() < READ_AT_REST {
+            return Ok(());
+        }
+        let until = self.read_grants().await?;
+        self.read = Some(until);
+        if applied_block(self.core).is_ok_and(|last| until >= last) {
+            self.caught_up_at = Instant::now();
+        }
+        Ok(())
+    }
+}
+
+impl GrantReader<'_> {
+    /// Reads on as far as the chain is confirmed, and returns how far that is.
+    async fn read_grants(&mut self) -> Result<u64, EngineError> {
         let store = &self.core.store;
-        let noted = if read.is_none() { store.audit_read_until()? } else { None };
-        let read = read.or(noted).unwrap_or(self.core.chain.deployment().block);
-        let mut sure = applied_block(&self.core)?;
+        let noted = if self.read.is_none() { store.audit_read_until()? } else { None };
+        let read = self.read.or(noted).unwrap_or(self.core.chain.deployment().block);
+        let mut sure = applied_block(self.core)?;
         if sure <= read {
             return Ok(read);
         }
@@ -159,9 +174,9 @@ impl Grants {
                 open.insert(lease.id, lease.opening().map_or(0, |opened| opened.block));
             }
         }
-        watched.extend(open.clone());
-        let leases: Vec<B256> = watched.keys().copied().collect();
-        let first = watched.values().copied().fold(sure, u64::min);
+        self.watched.extend(open.clone());
+        let leases: Vec<B256> = self.watched.keys().copied().collect();
+        let first = self.watched.values().copied().fold(sure, u64::min);
         let mut logs = Vec::new();
         for leases in leases.chunks(LEASES) {
             let (found, until) =
@@ -173,7 +188,7 @@ impl Grants {
         if !notes.is_empty() || read / NOTED_EVERY < sure / NOTED_EVERY {
             store.add_to_audit(notes, Some(sure))?;
         }
-        *watched = open;
+        self.watched = open;
         Ok(sure)
     }
 }

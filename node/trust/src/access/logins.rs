@@ -5,17 +5,16 @@
 //! (dropbear, in `tiny` and in container images) know no certificates: there the key itself stands in `authorized_keys`, and the
 //! machine takes it out again after a minute, whether this node still runs or not.
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, hex};
 use sublet_base::{
     certificate::{Authority, CertificateError, without_comment},
     ssh, wall,
 };
-use sublet_core::{EngineError, random};
+use sublet_buyer::Buyer;
+use sublet_core::random;
 use sublet_market::{Access, Decline, DeclineCode, Login, limits::SSH_PORT};
 use sublet_store::Purchase;
 use tokio::sync::Semaphore;
-
-use super::Grants;
 
 /// Logins that are prepared at a time.
 const MOST: usize = 8;
@@ -26,48 +25,38 @@ const HOST: &str = "machine.sublet";
 
 static LOGINS: Semaphore = Semaphore::const_new(MOST);
 
-impl Grants {
-    /// Lets the ssh key of `account` in to the machine of a lease, and says how it logs in.
-    pub(super) async fn admit(
-        &self,
-        purchase: &Purchase,
-        account: Address,
-        key: &str,
-    ) -> Result<Login, Decline> {
-        let unable = |why: String| Decline::new(DeclineCode::Unable, why);
-        if !ssh::may_log_in(self.buyer.home(), &purchase.manifest) {
-            return Err(unable(
-                "its buyer's node cannot log in to the machine: it was rented without the node's ssh key"
-                    .into(),
-            ));
-        }
-        let access =
-            purchase.access.clone().ok_or_else(|| unable("the machine cannot be reached now".into()))?;
-        let malformed = |error: CertificateError| Decline::new(DeclineCode::Malformed, error.to_string());
-        let key = without_comment(key).map_err(malformed)?;
-        let (lease, user) = (purchase.id, &access.user);
-        let authority = Authority::of(self.buyer.home(), lease).map_err(|error| unable(error.to_string()))?;
-        let name = account.to_string();
-        let certificate = authority.certify(&key, user, &name, wall::unix_seconds()).map_err(malformed)?;
-        let script = script(
-            user,
-            &authority.public_key().map_err(malformed)?,
-            &key,
-            &mark().map_err(|e| unable(e.to_string()))?,
-        );
-        let _turn = LOGINS
-            .try_acquire()
-            .map_err(|_| Decline::new(DeclineCode::Busy, "others are being let in: try again in a moment"))?;
-        let guest = self.buyer.guest_at(lease, access.clone());
-        guest.run(&script).await.map_err(|error| unable(error.to_string()))?;
-        let access = Access { host: HOST.into(), port: SSH_PORT, ..access };
-        Ok(Login { access, certificate })
+/// Lets the ssh key of `account` in to the machine of a lease, and says how it logs in.
+pub(super) async fn admit(
+    buyer: &Buyer,
+    purchase: &Purchase,
+    account: Address,
+    key: &str,
+) -> Result<Login, Decline> {
+    let unable = |why: String| Decline::new(DeclineCode::Unable, why);
+    if !ssh::may_log_in(buyer.home(), &purchase.manifest) {
+        return Err(unable(
+            "its buyer's node cannot log in to the machine: it was rented without the node's ssh key".into(),
+        ));
     }
-}
-
-/// Tells one line from others with the same key.
-fn mark() -> Result<String, EngineError> {
-    Ok(alloy_primitives::hex::encode(random::<8>()?))
+    let access = purchase.access.clone().ok_or_else(|| unable("the machine cannot be reached now".into()))?;
+    let malformed = |error: CertificateError| Decline::new(DeclineCode::Malformed, error.to_string());
+    let key = without_comment(key).map_err(malformed)?;
+    let lease = purchase.id;
+    let user = &access.user;
+    let authority = Authority::of(buyer.home(), lease).map_err(|error| unable(error.to_string()))?;
+    let name = account.to_string();
+    let certificate = authority.certify(&key, user, &name, wall::unix_seconds()).map_err(malformed)?;
+    let trusted = authority.public_key().map_err(malformed)?;
+    // Tells one line from others with the same key.
+    let mark = hex::encode(random::<8>().map_err(|error| unable(error.to_string()))?);
+    let script = script(user, &trusted, &key, &mark);
+    let _turn = LOGINS
+        .try_acquire()
+        .map_err(|_| Decline::new(DeclineCode::Busy, "others are being let in: try again in a moment"))?;
+    let guest = buyer.guest_at(lease, access.clone());
+    guest.run(&script).await.map_err(|error| unable(error.to_string()))?;
+    let access = Access { host: HOST.into(), port: SSH_PORT, ..access };
+    Ok(Login { access, certificate })
 }
 
 /// What the machine runs as root. `authority` and `key` are type and key, `user` is a login name. Only what every shell or the

@@ -1,9 +1,8 @@
-//! Roles on this node's leases: granting them, doing what those who have them ask, and the audit log of both.
+//! Roles on this node's leases: doing what those who have them ask, and the audit log.
 //!
 //! A request is checked against the chain, and noted before it is done.
 
 mod audit;
-mod granting;
 mod logins;
 mod requests;
 
@@ -11,11 +10,13 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_buyer::Buyer;
-use sublet_core::{Core, EngineError, vouchers::NoRole};
+use sublet_chain::Call;
+use sublet_core::{Core, EngineError, error::AccessError, vouchers::NoRole};
 use sublet_market::{Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, given};
 use sublet_store::{ChainLease, Purchase};
+use tokio_util::sync::CancellationToken;
 
-use self::audit::{Refusals, Uses};
+use self::audit::AuditLog;
 
 /// How long a machine's power may take while somebody waits; what takes longer is done all the same.
 const POWER_LIMIT: Duration = Duration::from_secs(10);
@@ -24,13 +25,29 @@ const POWER_LIMIT: Duration = Duration::from_secs(10);
 pub struct Grants {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
-    refusals: Refusals,
-    uses: Uses,
+    audit: AuditLog,
 }
 
 impl Grants {
+    /// Starts nothing: see [`Grants::run`].
     pub fn new(core: Arc<Core>, buyer: Arc<Buyer>) -> Self {
-        Self { core, buyer, refusals: Refusals::default(), uses: Uses::default() }
+        Self { audit: AuditLog::new(Arc::clone(&core)), core, buyer }
+    }
+
+    /// Keeps the audit log up to date with the chain, until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        audit::follow_grants(&self.core, &stop).await;
+    }
+
+    /// Sends [`Call::CreateOrganisation`] or [`Call::CreateCouncil`], and returns the new organisation's address.
+    ///
+    /// # Errors
+    /// The network has no such contract, or the transaction fails.
+    pub async fn create_organisation(&self, call: Call) -> Result<Address, EngineError> {
+        let report = self.core.account.execute(call).await?;
+        // It belongs to the key that has sent the transaction.
+        let made = self.core.chain.organisations_of(self.core.account.key()).await?;
+        Ok(made.into_iter().find(|(_, tx)| *tx == report.hash).ok_or(AccessError::OrganisationUnseen)?.0)
     }
 
     /// Does what somebody with a role on a lease of ours asks, or says why not.
@@ -52,7 +69,7 @@ impl Grants {
         let done = match self.core.check_role(node, lease, &voucher, action.role()).await {
             Ok(()) => self.use_role(node, &purchase, voucher.account, action).await,
             Err(NoRole::NotGranted(why)) => {
-                self.note_refusal(node, lease, &voucher, &action, &why);
+                self.audit.note_refusal(node, lease, voucher.account, &action, &why);
                 Err(Decline::new(DeclineCode::NotGranted, why))
             }
             Err(error @ NoRole::Unknown(_)) => Err(Decline::new(DeclineCode::Busy, error.to_string())),
@@ -76,8 +93,8 @@ impl Grants {
     ) -> Result<TradeResponse, Decline> {
         let lease = purchase.id;
         // What cannot be noted is not done.
-        self.note_use(node, lease, account, &action)
-            .map_err(|error| Decline::new(DeclineCode::Busy, error.to_string()))?;
+        let noted = self.audit.note_use(node, lease, account, &action);
+        noted.map_err(|error| Decline::new(DeclineCode::Busy, error.to_string()))?;
         tracing::info!(%lease, %account, %action, "a role was used");
         let failed = |error: EngineError| {
             let code = if error.is_passing() { DeclineCode::Busy } else { DeclineCode::Unable };
@@ -85,7 +102,7 @@ impl Grants {
         };
         match action {
             GrantedAction::LogIn(key) => {
-                self.admit(purchase, account, &key).await.map(|login| TradeResponse::Login(Box::new(login)))
+                Ok(TradeResponse::Login(Box::new(logins::admit(&self.buyer, purchase, account, &key).await?)))
             }
             GrantedAction::Console => {
                 let lines = self.buyer.console(lease).await.map_err(failed)?;

@@ -1,4 +1,4 @@
-//! What keeps a host from earning its pay, for its owner: workers that are down, steps that fail, and the application's verdicts.
+//! What keeps a host from earning its pay, for its owner: workers that are down, and steps that fail.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -56,7 +56,8 @@ pub(super) struct Health {
     observed_at: Option<Instant>,
     /// Since when each task has failed, and its last error.
     failures: BTreeMap<Task, (Instant, String)>,
-    pub(super) exclusion: Option<Exclusion>,
+    /// Why no host can run a group of confidential workers.
+    pub(super) unsealed: Option<String>,
     /// Early epochs keep the round from ending.
     pub(super) is_unpaid: bool,
 }

@@ -79,7 +79,7 @@ impl Own {
 
 /// A host's way into its workers' machines.
 pub(crate) struct Inside {
-    adapter: Arc<dyn Backend>,
+    pub(super) adapter: Arc<dyn Backend>,
     guests: Arc<Pool>,
     home: Home,
     /// What each machine has answered. It answers one question at a time, or two works would fight for its memory.
@@ -106,10 +106,6 @@ impl Answer {
 impl Inside {
     pub(super) fn new(adapter: Arc<dyn Backend>, ssh: Arc<dyn SshClient>, home: Home) -> Self {
         Self { adapter, guests: Pool::new(ssh), home, machines: Mutex::default() }
-    }
-
-    pub(super) fn adapter(&self) -> &Arc<dyn Backend> {
-        &self.adapter
     }
 
     /// Whether a machine of ours passes a test of this kind, by what was seen lately. Some work is left to validators.

@@ -2,12 +2,12 @@
 //! and what validators have said of all.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap},
     sync::Arc,
 };
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_adapter::Connection;
 use sublet_attestation::agent;
 use sublet_chain::{Version, WorkerPlace};
@@ -25,10 +25,8 @@ use tokio::{
 };
 
 use super::{
-    health::Health,
     inside::{Inside, Own, slot_at},
     probe,
-    unfit::{Stall, Unfit},
 };
 use crate::{confidential::WorkerReports, uptime::Judged};
 
@@ -55,12 +53,6 @@ pub(super) fn terms(version: Version) -> Judged {
 pub struct Workers {
     known: Mutex<Known>,
     visitors: Arc<Semaphore>,
-    unfit: Mutex<Option<Unfit>>,
-    /// By machine.
-    stalls: Mutex<BTreeMap<B256, Stall>>,
-    unsealed: Mutex<Option<String>>,
-    notices: Mutex<Vec<String>>,
-    health: Mutex<Health>,
 }
 
 #[derive(Default)]
@@ -102,39 +94,11 @@ enum Target {
 
 impl Default for Workers {
     fn default() -> Self {
-        Self {
-            known: Mutex::default(),
-            unfit: Mutex::default(),
-            stalls: Mutex::default(),
-            unsealed: Mutex::default(),
-            notices: Mutex::default(),
-            health: Mutex::default(),
-            visitors: Arc::new(Semaphore::new(MOST_VISITORS)),
-        }
+        Self { known: Mutex::default(), visitors: Arc::new(Semaphore::new(MOST_VISITORS)) }
     }
 }
 
 impl Workers {
-    pub(super) fn unfit(&self) -> MutexGuard<'_, Option<Unfit>> {
-        self.unfit.lock()
-    }
-
-    pub(super) fn stalls(&self) -> MutexGuard<'_, BTreeMap<B256, Stall>> {
-        self.stalls.lock()
-    }
-
-    pub(super) fn unsealed(&self) -> MutexGuard<'_, Option<String>> {
-        self.unsealed.lock()
-    }
-
-    pub(super) fn notices(&self) -> MutexGuard<'_, Vec<String>> {
-        self.notices.lock()
-    }
-
-    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
-        self.health.lock()
-    }
-
     /// From now on these are the workers of the application, and those of them that run here.
     pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
         let mut known = self.known.lock();
@@ -217,7 +181,7 @@ impl Visit {
     ) {
         match self.to {
             Target::Port(port, questions) => {
-                let connected = self.inside.adapter().connect(self.own.machine, port).await;
+                let connected = self.inside.adapter.connect(self.own.machine, port).await;
                 let connected: Result<Connection, _> = connected.map_err(|_| TunnelRefusal::NoAnswer);
                 if let Some(machine) = tell(&mut stream, connected).await {
                     probe::visit(stream, machine, &questions).await;
@@ -225,7 +189,7 @@ impl Visit {
             }
             Target::Report => {
                 if tell(&mut stream, Ok(())).await.is_some() {
-                    reports.show(&**self.inside.adapter(), self.own.machine, stream).await;
+                    reports.show(&*self.inside.adapter, self.own.machine, stream).await;
                 }
             }
             Target::Inside(worker) => {

@@ -27,7 +27,8 @@ mod visits;
 mod watch;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeSet, HashMap},
+    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
@@ -36,32 +37,30 @@ use alloy_primitives::{Address, B256};
 use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::{Instance, backend::Backend};
 use sublet_base::home::Home;
-use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
-use sublet_contracts::{Application as Contract, IApplication};
+use sublet_chain::{Application, Version, WorkerPlace};
+use sublet_contracts::{Application as Contract, IApplication::Epoch};
 use sublet_core::{Core, EngineError, error::LocalError};
 use sublet_infra::specification::Probe;
 use sublet_market::Resources;
-use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_runtime::{JobEnd, Jobs, Reconciler, Runner};
 use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     decide::{Sight, Step, Wanted, decide, is_staying},
+    error::ApplicationError,
+    findings::Findings,
     health::Task,
     inside::{Inside, Own},
     plan::{Plan, Seat},
     round::Round,
 };
-use super::{
-    confidential::{SealScope, WorkerHost},
-    uptime::UptimeService,
-};
-use crate::applications::error::ApplicationError;
+use crate::confidential::SealScope;
 
-pub use self::health::Exclusion;
-pub use self::known::Workers;
-pub use self::visits::Applications;
-pub use self::watch::WorkerWatch;
+pub use self::{
+    health::Exclusion, known::Workers, notices::Notices, unfit::Fitness, visits::Applications,
+    watch::WorkerWatch,
+};
 
 /// How often everything is looked at without a new block: machines fail by themselves. An epoch lasts at least some of these.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -88,9 +87,8 @@ pub struct OrchestratorSettings {
 /// The engine of an application's workers.
 pub struct Orchestrator {
     core: Arc<Core>,
-    uptime: Arc<UptimeService>,
-    workers: Arc<Workers>,
-    confidential: Arc<WorkerHost>,
+    service: Arc<Applications>,
+    findings: Findings,
     adapter: Arc<dyn Backend>,
     settings: OrchestratorSettings,
     home: Home,
@@ -115,33 +113,56 @@ struct State {
     /// The newest epoch that was seen: an endpoint that is behind would have us remove its workers.
     newest: u32,
     round: Round,
-    /// What committees agree on, and what of it the treasury knows.
-    findings: BTreeMap<findings::Key, (WorkerPlace, SlotFinding)>,
-    said: HashSet<findings::Key>,
-    /// A manager has announced a forfeit, which leaving can still avoid.
-    has_forfeit: bool,
-    /// The last report named something that the application blocks.
-    is_report_blocked: bool,
-    /// When announcements were last read, and how the host stood then.
-    noticed: Option<(Instant, notices::Standing)>,
+}
+
+/// Runs a pass for each new block.
+struct Passes<'a> {
+    engine: &'a Arc<Orchestrator>,
+    /// The newest block when the last pass began.
+    head: u64,
+}
+
+impl Reconciler for Passes<'_> {
+    /// A failure is recorded in the host's health, and logged when it is new there.
+    type Error = Infallible;
+
+    async fn pass(&mut self) -> Result<(), Infallible> {
+        let engine = self.engine;
+        self.head = engine.core.chain.newest().head.number;
+        let problem = engine.pass().await.err().map(|error| error.to_string());
+        if engine.service.health.lock().note(Task::Pass, problem.clone()) {
+            tracing::warn!(application = %engine.settings.application, problem, "workers are not as they should be");
+        }
+        Ok(())
+    }
+
+    /// Waits for the next block, but no longer than an interval.
+    async fn trigger(&mut self) {
+        let until = Instant::now() + PASS_INTERVAL;
+        loop {
+            tokio::time::sleep(LEAST_INTERVAL).await;
+            if Instant::now() >= until || self.engine.core.chain.newest().head.number != self.head {
+                return;
+            }
+        }
+    }
 }
 
 impl Orchestrator {
     /// An engine; nothing happens before [`Orchestrator::run`].
     pub fn new(
-        service: &Applications,
+        service: &Arc<Applications>,
         adapter: Arc<dyn Backend>,
         settings: OrchestratorSettings,
         home: Home,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let inside =
-            Arc::new(Inside::new(Arc::clone(&adapter), Arc::clone(&service.uptime.core.ssh), home.clone()));
+        let core = &service.uptime.core;
+        let inside = Arc::new(Inside::new(Arc::clone(&adapter), Arc::clone(&core.ssh), home.clone()));
         Arc::new(Self {
-            core: Arc::clone(&service.uptime.core),
-            uptime: Arc::clone(&service.uptime),
-            workers: Arc::clone(&service.workers),
-            confidential: Arc::clone(&service.confidential),
+            core: Arc::clone(core),
+            service: Arc::clone(service),
+            findings: Findings::new(Arc::clone(core)),
             adapter,
             settings,
             home,
@@ -154,59 +175,38 @@ impl Orchestrator {
 
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut runner = Runner::on_demand(&stop).woken_by(self.jobs.finished()).draining(&self.jobs);
-        let mut head = 0;
-        while runner.next_or(self.block_after(head)).await {
-            head = self.core.chain.newest().head.number;
-            let problem = self.pass().await.err().map(|error| error.to_string());
-            if self.workers.health().note(Task::Pass, problem.clone()) {
-                tracing::warn!(application = %self.settings.application, problem, "workers are not as they should be");
-            }
-        }
-    }
-
-    /// Waits for a block after this one, but no longer than an interval.
-    async fn block_after(&self, head: u64) {
-        let until = Instant::now() + PASS_INTERVAL;
-        loop {
-            tokio::time::sleep(LEAST_INTERVAL).await;
-            if Instant::now() >= until || self.core.chain.newest().head.number != head {
-                return;
-            }
-        }
+        let runner = Runner::on_demand(&stop).woken_by(self.jobs.finished()).draining(&self.jobs);
+        runner.run("the application's workers", Passes { engine: &self, head: 0 }).await;
     }
 
     async fn pass(self: &Arc<Self>) -> Result<(), EngineError> {
-        let application = self
-            .application
-            .get_or_try_init(|| self.core.chain.application(self.settings.application))
-            .await?;
+        let Applications { fitness, notices, .. } = &*self.service;
+        let find = || self.core.chain.application(self.settings.application);
+        let application = self.application.get_or_try_init(find).await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
         self.follow(&epoch)?;
         // Epochs go on also where nobody can run what the document says, or a better one would never come into force.
-        let planned = self.plan(application, &epoch).await;
-        let (plan, problem) = match planned {
+        let (plan, problem) = match self.plan(application, &epoch).await {
             Ok(plan) => (plan, None),
             Err(error) => {
-                self.note_unfit(application, &epoch, &error).await?;
+                fitness.note_unfit(application, &epoch, &error).await?;
                 let settings = application.ask(Contract::settingsCall {}).await?;
                 (Arc::new(Plan::none(&epoch, &settings)), Some(error))
             }
         };
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
-        self.look_at(&plan, &machines).await;
-        self.review_stalls(application, &epoch, &plan).await?;
-        let judged = self.judge(application.version, &epoch).await;
-        let (is_drawn, has_findings) =
-            (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
+        let up = self.look_at(&plan, &machines).await;
+        fitness.review_stalls(application, &epoch, &plan, &up).await?;
+        let judged = self.findings.judge(&self.service, application.version, &epoch).await;
+        let is_drawn = application.is_drawn(&epoch).await?;
+        let has_findings = !self.findings.ready().is_empty();
         // Last, because looking at machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
-        let (is_host, must_resign) = (is_staying(&own), self.must_resign());
-        let is_trapped = self.is_trapped(application, &own).await?;
+        let (is_host, must_resign) = (is_staying(&own), fitness.must_resign());
+        let is_trapped = fitness.is_trapped(application, &own).await?;
         let steps = {
             let state = self.lock();
-            let wanted =
-                plan.seats.iter().map(|seat| Wanted { id: seat.id, is_up: state.up.contains(&seat.id) });
+            let wanted = plan.seats.iter().map(|seat| Wanted { id: seat.id, is_up: up.contains(&seat.id) });
             let reported = state.reported.as_ref();
             let known = reported.filter(|(number, ids)| *number == epoch.number && plan.ids().is_subset(ids));
             decide(&Sight {
@@ -216,7 +216,7 @@ impl Orchestrator {
                 is_host,
                 is_leaving: own.present && !is_host,
                 is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
-                must_resign: must_resign == Some(true) || is_trapped || state.has_forfeit,
+                must_resign: must_resign == Some(true) || is_trapped || notices.has_forfeit(),
                 has_findings,
                 epoch: &epoch,
                 epoch_seconds: plan.epoch_seconds,
@@ -232,21 +232,21 @@ impl Orchestrator {
         for step in steps {
             self.start(step, application, &plan, &epoch);
         }
-        self.read_notices(application, &own, &epoch).await?;
+        notices.read(&self.core, application, &own, &epoch).await?;
         problem.map_or(judged, Err)
     }
 
-    fn note_health(&self, plan: &Plan, epoch: &IApplication::Epoch, steps: &[Step], is_host: bool) {
+    fn note_health(&self, plan: &Plan, epoch: &Epoch, steps: &[Step], is_host: bool) {
         let is_unpaid = is_host && self.lock().round.is_stalled(epoch, plan.epoch_seconds);
         let down = plan.seats.iter().filter(|seat| steps.contains(&Step::Run(seat.id)));
         let jobs: Vec<B256> = steps.iter().map(|step| job_of(*step)).collect();
-        let mut health = self.workers.health();
+        let mut health = self.service.health.lock();
         health.observe(down.map(|seat| (seat.id, seat.name.as_str())), &jobs);
         health.is_unpaid = is_unpaid;
     }
 
     /// Epochs only count up.
-    fn follow(&self, epoch: &IApplication::Epoch) -> Result<(), EngineError> {
+    fn follow(&self, epoch: &Epoch) -> Result<(), EngineError> {
         let mut state = self.lock();
         if epoch.number < state.newest {
             return Err(ApplicationError::EndpointBehind { epoch: epoch.number, newest: state.newest }.into());
@@ -257,13 +257,9 @@ impl Orchestrator {
     }
 
     /// What this node has to run; worked out anew when the epoch, the images or the specification have changed.
-    async fn plan(
-        &self,
-        application: &Application,
-        epoch: &IApplication::Epoch,
-    ) -> Result<Arc<Plan>, EngineError> {
+    async fn plan(&self, application: &Application, epoch: &Epoch) -> Result<Arc<Plan>, EngineError> {
         let (release, artifacts) = application.artifacts().await?;
-        self.forget_unfit_before(epoch.version, release);
+        self.service.fitness.forget_unfit_before(epoch.version, release);
         let known = self.lock().plan.clone();
         if let Some(plan) = known.filter(|plan| plan.is_for(epoch, release)) {
             return Ok(plan);
@@ -282,7 +278,8 @@ impl Orchestrator {
         });
         let named: HashMap<B256, WorkerPlace> = named.collect();
         let hosts = workers.iter().map(|worker| worker.host).collect::<BTreeSet<_>>().len();
-        let own = workers.into_iter().filter(|worker| worker.host == self.core.chain.address());
+        let host = self.core.chain.address();
+        let own = workers.into_iter().filter(|worker| worker.host == host);
         let context = plan::Context {
             settings: &self.settings,
             specification: &specification,
@@ -291,35 +288,33 @@ impl Orchestrator {
             key: key.trim(),
         };
         let seats = own.filter_map(|worker| context.seat(&worker).transpose()).collect::<Result<_, _>>()?;
-        *self.workers.unsealed() = context.unsealed();
+        self.service.health.lock().unsealed = context.unsealed();
         let plan = Arc::new(Plan { seats, hosts, ..made });
-        let doors = plan.seats.iter().map(|seat| {
-            let place =
-                WorkerPlace { host: self.core.chain.address(), seat: seat.number, round: epoch.round };
-            let tests = seat.probes.clone();
+        let own = plan.seats.iter().map(|seat| {
+            let place = WorkerPlace { host, seat: seat.number, round: epoch.round };
             let own = Own {
                 machine: seat.id,
-                tests,
+                tests: seat.probes.clone(),
                 epoch_seconds: settings.epochSeconds,
                 version: application.version,
                 is_confidential: seat.sealed.is_some(),
             };
             (application.worker_id(&place), own)
         });
-        self.workers.set(&self.inside, doors.collect(), named);
+        self.service.workers.set(&self.inside, own.collect(), named);
         tracing::info!(
             application = %self.settings.application, epoch = epoch.number, workers = plan.seats.len(),
             "the slots are assigned"
         );
+        self.findings.forget_shown();
         let mut state = self.lock();
         state.plan = Some(Arc::clone(&plan));
-        state.said.clear();
         state.tested_at = None;
         Ok(plan)
     }
 
-    /// Notes which workers are up: their machines run, and pass the tests of their group.
-    async fn look_at(&self, plan: &Plan, machines: &[Instance]) {
+    /// Finds the workers that are up: their machines run, and pass the tests of their group.
+    async fn look_at(&self, plan: &Plan, machines: &[Instance]) -> BTreeSet<B256> {
         let trusted = &{
             let mut state = self.lock();
             if state.tested_at.is_some_and(|at| at.elapsed() < RETEST_INTERVAL) {
@@ -338,12 +333,12 @@ impl Orchestrator {
             }
             if seat.sealed.is_some()
                 && (self.jobs.is_running(&seat.id)
-                    || !self.confidential.is_started(&*self.adapter, seat.id).await)
+                    || !self.service.confidential.is_started(&*self.adapter, seat.id).await)
             {
                 return None;
             }
             let failing = self.failing_test(seat).await;
-            self.workers.health().note_test(seat.id, failing.map(ToString::to_string));
+            self.service.health.lock().note_test(seat.id, failing.map(ToString::to_string));
             failing.is_none().then_some(seat.id)
         });
         let up: BTreeSet<B256> = futures::future::join_all(tried).await.into_iter().flatten().collect();
@@ -352,7 +347,8 @@ impl Orchestrator {
             tracing::info!(worker = seat.name, id = %seat.id, "a worker is up");
         }
         state.no_room.retain(|id| !up.contains(id));
-        state.up = up;
+        state.up.clone_from(&up);
+        up
     }
 
     /// The first test that a running worker does not pass.
@@ -372,19 +368,13 @@ impl Orchestrator {
         None
     }
 
-    fn start(
-        self: &Arc<Self>,
-        step: Step,
-        application: &Application,
-        plan: &Arc<Plan>,
-        epoch: &IApplication::Epoch,
-    ) {
+    fn start(self: &Arc<Self>, step: Step, application: &Application, plan: &Arc<Plan>, epoch: &Epoch) {
         let id = job_of(step);
         let (engine, application, plan, epoch) =
             (Arc::clone(self), application.clone(), Arc::clone(plan), epoch.clone());
         self.jobs.start(id, async move {
             let ended = job_end(step, engine.take(step, &application, &plan, &epoch).await);
-            engine.workers.health().note(Task::Job(id), ended.as_ref().err().map(ToString::to_string));
+            engine.service.health.lock().note(Task::Job(id), ended.as_ref().err().map(ToString::to_string));
             ended.unwrap_or_else(|error| {
                 tracing::warn!(?step, %error, "a step of the orchestrator failed; it is tried again");
                 JobEnd::Failed
@@ -409,20 +399,17 @@ fn job_of(step: Step) -> B256 {
 
 /// Tells a step's failure from an outcome that only needs a pause.
 fn job_end(step: Step, result: Result<(), EngineError>) -> Result<JobEnd, EngineError> {
+    let is_harmless = |revert: Option<&str>| match step {
+        // Another host has done it, or it is too early.
+        Step::Close | Step::Open(_) => revert.is_some(),
+        // The epoch is over, or the next one is being dealt without this host.
+        _ => matches!(revert, Some("OtherEpoch" | "WaitForEpoch")),
+    };
     match result {
         // Its tests may not pass yet.
         Ok(()) if matches!(step, Step::Run(_)) => Ok(JobEnd::Later(PASS_INTERVAL)),
         Ok(()) => Ok(JobEnd::Done),
-        // Another host has done it, or it is too early: nothing is wrong.
-        Err(EngineError::Chain(error))
-            if matches!(step, Step::Close | Step::Open(_)) && error.revert_name().is_some() =>
-        {
-            Ok(JobEnd::Later(PASS_INTERVAL))
-        }
-        // The epoch is over, or the next one is being dealt without this host.
-        Err(EngineError::Chain(error))
-            if matches!(error.revert_name(), Some("OtherEpoch" | "WaitForEpoch")) =>
-        {
+        Err(EngineError::Chain(error)) if is_harmless(error.revert_name()) => {
             Ok(JobEnd::Later(PASS_INTERVAL))
         }
         Err(error) => Err(error),

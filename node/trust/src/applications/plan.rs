@@ -1,10 +1,9 @@
 //! Which workers are this node's in an epoch, and the machine of each.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::{Address, B256, keccak256};
 use sublet_adapter::LeaseOrder;
-use sublet_attestation::Launch;
 use sublet_contracts::IApplication;
 use sublet_core::EngineError;
 use sublet_infra::{
@@ -12,13 +11,17 @@ use sublet_infra::{
     allot::Worker,
     specification::{Artifact, Probe, WorkerGroup},
 };
-use sublet_market::{Manifest, manifest::MachineFile};
+use sublet_market::Manifest;
 
 use super::OrchestratorSettings;
 use crate::{
     applications::error::ApplicationError,
-    confidential::{SealedWorker, Sealing},
+    confidential::{SealedWorker, Sealing, set_launch},
 };
+
+/// Every host may close and open epochs: they take turns, so that one does it and the others see that it is done.
+const TURN: Duration = Duration::from_millis(400);
+const TURNS: usize = 8;
 
 /// The workers of an epoch that fall to this node.
 #[derive(Debug)]
@@ -69,6 +72,12 @@ impl Plan {
     pub(super) fn ids(&self) -> BTreeSet<B256> {
         self.seats.iter().map(|seat| seat.id).collect()
     }
+
+    pub(super) async fn wait_for_turn(&self, host: Address, epoch: u32) {
+        let hash = keccak256([host.as_slice(), &epoch.to_be_bytes()].concat());
+        let turn = usize::from(hash[0]) % self.hosts.clamp(1, TURNS);
+        tokio::time::sleep(TURN.saturating_mul(turn.try_into().unwrap_or_default())).await;
+    }
 }
 
 /// What turns a place in the allotment into a machine.
@@ -117,10 +126,7 @@ impl Context<'_> {
             if launch.has_logins() {
                 manifest.ssh_authorized_keys.clone_from(&machine.ssh_keys);
             }
-            manifest.files.insert(
-                Launch::PATH.to_owned(),
-                MachineFile { content: launch.to_bytes().into(), mode: 0o644 },
-            );
+            set_launch(&mut manifest, launch);
             measurement = launch.digest().0.into();
         }
         let order = LeaseOrder {

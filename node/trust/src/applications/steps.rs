@@ -1,12 +1,15 @@
 //! What an orchestrator does, one step at a time.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::atomic::Ordering};
 
 use alloy_primitives::keccak256;
 use sublet_adapter::{ErrorKind, backend::offer_traits};
 use sublet_base::failpoint;
 use sublet_chain::Application;
-use sublet_contracts::{Application as Contract, IApplication};
+use sublet_contracts::{
+    Application as Contract,
+    IApplication::{self, Epoch},
+};
 use sublet_core::EngineError;
 use sublet_infra::confidential::SEV_SNP;
 
@@ -17,9 +20,6 @@ use super::{
 };
 use crate::{applications::error::ApplicationError, confidential::Assigned};
 
-/// Every host may close and open epochs: they take turns, so that one does it and the others see that it is done.
-const TURN: Duration = Duration::from_millis(400);
-const TURNS: usize = 8;
 /// Workers that one transaction reports: some 100,000 gas each the first time.
 const MOST_REPORTS: usize = 100;
 
@@ -29,14 +29,14 @@ impl Orchestrator {
         step: Step,
         application: &Application,
         plan: &Plan,
-        epoch: &IApplication::Epoch,
+        epoch: &Epoch,
     ) -> Result<(), EngineError> {
         match step {
             Step::Run(id) => match plan.seats.iter().find(|seat| seat.id == id) {
                 Some(seat) => {
                     let done = Box::pin(self.run_worker(application, epoch.number, seat)).await;
                     if let Err(error) = &done {
-                        self.note_unfit(application, epoch, error).await?;
+                        self.service.fitness.note_unfit(application, epoch, error).await?;
                     }
                     done
                 }
@@ -54,16 +54,17 @@ impl Orchestrator {
             }
             Step::Report => {
                 let done = self.report(application, plan, epoch).await;
-                self.lock().is_report_blocked = matches!(&done, Err(EngineError::Chain(error)) if error.revert_name() == Some("IsBlocked"));
+                let is_blocked = matches!(&done, Err(EngineError::Chain(error)) if error.revert_name() == Some("IsBlocked"));
+                self.service.fitness.is_report_blocked.store(is_blocked, Ordering::SeqCst);
                 done
             }
             Step::Resign => {
                 tracing::warn!("misses or a forfeit would cost this host stake: it leaves, to keep it");
                 Ok(application.send(Contract::resignCall {}).await.map(drop)?)
             }
-            Step::Attest => self.attest(application, epoch.number, plan).await,
+            Step::Attest => self.findings.attest(application, epoch.number, plan).await,
             Step::Close => {
-                self.wait_for_turn(epoch.number, plan).await;
+                plan.wait_for_turn(self.core.chain.address(), epoch.number).await;
                 let done = application.send(Contract::closeEpochCall {}).await;
                 if done.as_ref().is_err_and(|error| error.revert_name() == Some("NotDue")) {
                     self.lock().round.note_refusal(self.core.now());
@@ -71,18 +72,15 @@ impl Orchestrator {
                 Ok(done.map(drop)?)
             }
             Step::Open(block) => {
-                self.wait_for_turn(epoch.number, plan).await;
+                plan.wait_for_turn(self.core.chain.address(), epoch.number).await;
                 let header = application.header(block).await?;
                 match application.send(Contract::openEpochCall { header }).await {
                     // So old that the chain does not know it any more: another block is drawn.
                     Err(error) if error.revert_name() == Some("WrongHeader") => {
-                        application.send(Contract::closeEpochCall {}).await?;
+                        Ok(application.send(Contract::closeEpochCall {}).await.map(drop)?)
                     }
-                    opened => {
-                        opened?;
-                    }
+                    opened => Ok(opened.map(drop)?),
                 }
-                Ok(())
             }
         }
     }
@@ -98,7 +96,10 @@ impl Orchestrator {
         let ipfs_gateway = self.settings.ipfs_gateway.as_deref();
         let worker =
             Assigned { application, epoch, seat: seat.number, machine: seat.id, sealed, ipfs_gateway };
-        self.waiting_for(seat, Box::pin(self.confidential.start(&*self.adapter, &worker))).await
+        self.service
+            .fitness
+            .waiting_for(seat, Box::pin(self.service.confidential.start(&*self.adapter, &worker)))
+            .await
     }
 
     async fn provision(&self, seat: &Seat) -> Result<(), EngineError> {
@@ -130,12 +131,7 @@ impl Orchestrator {
     }
 
     /// Says that the workers are up, and that this host goes on in the next epoch.
-    async fn report(
-        &self,
-        application: &Application,
-        plan: &Plan,
-        epoch: &IApplication::Epoch,
-    ) -> Result<(), EngineError> {
+    async fn report(&self, application: &Application, plan: &Plan, epoch: &Epoch) -> Result<(), EngineError> {
         let mut places = BTreeMap::new();
         for machine in self.adapter.list().await? {
             let access = machine.access.map(|access| format!("{}:{}", access.host, access.port));
@@ -161,12 +157,5 @@ impl Orchestrator {
         failpoint::reach(&["infra.reported"]);
         self.lock().reported = Some((epoch.number, plan.ids()));
         Ok(())
-    }
-
-    pub(super) async fn wait_for_turn(&self, epoch: u32, plan: &Plan) {
-        let place = [self.core.chain.address().as_slice(), &epoch.to_be_bytes()].concat();
-        let turn =
-            usize::from(keccak256(place).first().copied().unwrap_or_default()) % plan.hosts.clamp(1, TURNS);
-        tokio::time::sleep(TURN.saturating_mul(turn.try_into().unwrap_or_default())).await;
     }
 }

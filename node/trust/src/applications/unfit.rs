@@ -1,13 +1,25 @@
 //! A host that cannot run a document keeps its stake: it stops reporting, so it is dealt no more seats, and resigns where even the
 //! seats that it has could cost it.
 
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_adapter::ErrorKind;
 use sublet_chain::Application;
-use sublet_contracts::{Application as Contract, IApplication};
-use sublet_core::{EngineError, error::Kind};
+use sublet_contracts::{
+    Application as Contract,
+    IApplication::{Epoch, HostView},
+};
+use sublet_core::{Core, EngineError, error::Kind};
 
 use super::{
-    Applications, Orchestrator,
     decide::is_staying,
     plan::{Plan, Seat},
 };
@@ -19,7 +31,7 @@ const PAUSE_ROUNDS: u32 = ROUNDS_LEFT + 3;
 
 /// A confidential worker that waits for others: its key holders, or the server of its artifacts.
 #[derive(Debug, Clone)]
-pub(super) struct Stall {
+struct Stall {
     /// Chain time.
     since: u64,
     worker: String,
@@ -36,7 +48,7 @@ impl Stall {
 
 /// What this node cannot run. It holds until the document or its images change, or the node starts again.
 #[derive(Debug, Clone)]
-pub(super) struct Unfit {
+struct Unfit {
     version: u32,
     release: u32,
     why: String,
@@ -61,12 +73,26 @@ fn is_lasting(error: &EngineError) -> bool {
     }
 }
 
-impl Orchestrator {
+/// Whether this host can run its application's workers, and whether staying would cost its stake.
+pub struct Fitness {
+    core: Arc<Core>,
+    unfit: Mutex<Option<Unfit>>,
+    /// By machine.
+    stalls: Mutex<BTreeMap<B256, Stall>>,
+    /// The last report named something that the application blocks.
+    pub(super) is_report_blocked: AtomicBool,
+}
+
+impl Fitness {
+    pub(super) fn new(core: Arc<Core>) -> Self {
+        Self { core, unfit: Mutex::default(), stalls: Mutex::default(), is_report_blocked: false.into() }
+    }
+
     /// Records that a worker of this epoch could not be started, if the cause will last.
     pub(super) async fn note_unfit(
         &self,
         application: &Application,
-        epoch: &IApplication::Epoch,
+        epoch: &Epoch,
         error: &EngineError,
     ) -> Result<(), EngineError> {
         if !is_lasting(error) {
@@ -82,13 +108,13 @@ impl Orchestrator {
         start: impl Future<Output = Result<(), EngineError>>,
     ) -> Result<(), EngineError> {
         let stall = Stall { since: self.core.now(), worker: seat.name.clone(), error: None };
-        let stall = self.workers.stalls().entry(seat.id).or_insert(stall).clone();
+        let stall = self.stalls.lock().entry(seat.id).or_insert(stall).clone();
         let started = start.await;
         match &started {
             Err(error) if !is_lasting(error) => {
-                self.workers.stalls().insert(seat.id, Stall { error: Some(error.to_string()), ..stall })
+                self.stalls.lock().insert(seat.id, Stall { error: Some(error.to_string()), ..stall })
             }
-            _ => self.workers.stalls().remove(&seat.id),
+            _ => self.stalls.lock().remove(&seat.id),
         };
         started
     }
@@ -98,17 +124,18 @@ impl Orchestrator {
     pub(super) async fn review_stalls(
         &self,
         application: &Application,
-        epoch: &IApplication::Epoch,
+        epoch: &Epoch,
         plan: &Plan,
+        up: &BTreeSet<B256>,
     ) -> Result<(), EngineError> {
-        let down = &plan.ids() - &self.lock().up;
+        let down = &plan.ids() - up;
         let has_recovered = down.is_empty() && !plan.seats.is_empty();
-        self.workers
-            .unfit()
+        self.unfit
+            .lock()
             .take_if(|unfit| unfit.until_round.is_some_and(|round| has_recovered || epoch.round >= round));
-        self.workers.stalls().retain(|machine, _| down.contains(machine));
+        self.stalls.lock().retain(|machine, _| down.contains(machine));
         let is_long = |stall: &&Stall| self.core.now().saturating_sub(stall.since) >= plan.epoch_seconds / 4;
-        let Some(why) = self.workers.stalls().values().find(is_long).map(Stall::why) else {
+        let Some(why) = self.stalls.lock().values().find(is_long).map(Stall::why) else {
             return Ok(());
         };
         self.stay_out(application, epoch, why, Some(epoch.round.saturating_add(PAUSE_ROUNDS))).await
@@ -117,17 +144,16 @@ impl Orchestrator {
     async fn stay_out(
         &self,
         application: &Application,
-        epoch: &IApplication::Epoch,
+        epoch: &Epoch,
         why: String,
         until_round: Option<u32>,
     ) -> Result<(), EngineError> {
-        if self.workers.unfit().is_some() {
+        if self.unfit.lock().is_some() {
             return Ok(());
         }
         let (release, _) = application.artifacts().await?;
         let must_resign = self.is_at_risk(application).await?;
-        *self.workers.unfit() =
-            Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
+        *self.unfit.lock() = Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
         Ok(())
     }
 
@@ -141,45 +167,37 @@ impl Orchestrator {
     pub(super) async fn is_trapped(
         &self,
         application: &Application,
-        own: &IApplication::HostView,
+        own: &HostView,
     ) -> Result<bool, EngineError> {
         if !is_staying(own) || own.node == self.core.node {
-            self.lock().is_report_blocked = false;
+            self.is_report_blocked.store(false, Ordering::SeqCst);
             return Ok(false);
         }
         // Only the report shows that a worker's address is blocked.
-        let is_refused = self.lock().is_report_blocked;
+        let is_refused = self.is_report_blocked.load(Ordering::SeqCst);
         Ok((is_refused || application.shuts_out(own).await?) && self.is_at_risk(application).await?)
     }
 
     /// Gives another document, or other images, a new try.
     pub(super) fn forget_unfit_before(&self, version: u32, release: u32) {
-        self.workers.unfit().take_if(|unfit| (unfit.version, unfit.release) != (version, release));
+        self.unfit.lock().take_if(|unfit| (unfit.version, unfit.release) != (version, release));
     }
 
     /// `None` while this node can run the document; otherwise whether it has to resign.
     pub(super) fn must_resign(&self) -> Option<bool> {
-        self.workers.unfit().as_ref().map(|unfit| unfit.must_resign)
+        self.unfit.lock().as_ref().map(|unfit| unfit.must_resign)
     }
-}
 
-impl Applications {
     /// Why a confidential worker of this node waits.
     #[must_use]
     pub fn stalled_worker(&self) -> Option<String> {
-        self.workers.stalls().values().find(|stall| stall.error.is_some()).map(Stall::why)
-    }
-
-    /// Why no host can run a group of confidential workers. The other groups run.
-    #[must_use]
-    pub fn unsealed_group(&self) -> Option<String> {
-        self.workers.unsealed().clone()
+        self.stalls.lock().values().find(|stall| stall.error.is_some()).map(Stall::why)
     }
 
     /// Why this node does not run the workers of its application, for its owner.
     #[must_use]
     pub fn unfit_host(&self) -> Option<String> {
-        let Unfit { version, why, must_resign, until_round, .. } = self.workers.unfit().clone()?;
+        let Unfit { version, why, must_resign, until_round, .. } = self.unfit.lock().clone()?;
         let outcome = if must_resign {
             "resigns, as more misses would burn its stake"
         } else if until_round.is_some() {

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use sublet_market::TunnelRequest;
 use sublet_p2p::TunnelStream;
 use sublet_provider::hooks::{ProviderHook, Shown};
 
 use super::{
-    health::Exclusion,
+    health::Health,
     known::{Visit, Workers},
+    notices::Notices,
+    unfit::Fitness,
 };
 use crate::{
     confidential::{Confidential, WorkerHost, WorkerReports},
@@ -19,8 +22,13 @@ use crate::{
 
 /// The applications service. On a host, an [`Orchestrator`](super::Orchestrator) keeps its workers.
 pub struct Applications {
-    pub uptime: Arc<UptimeService>,
-    pub(crate) workers: Arc<Workers>,
+    /// Whether this host can run its workers.
+    pub fitness: Fitness,
+    /// What its application tells this host.
+    pub notices: Notices,
+    pub(super) health: Mutex<Health>,
+    pub(super) uptime: Arc<UptimeService>,
+    pub(super) workers: Arc<Workers>,
     pub(super) confidential: Arc<WorkerHost>,
     pub(super) reports: Arc<WorkerReports>,
 }
@@ -41,33 +49,41 @@ impl ProviderHook for Applications {
 }
 
 impl Applications {
+    /// `workers` also receives the attestations that `uptime` hears of them.
     pub fn new(uptime: &Arc<UptimeService>, workers: Arc<Workers>, confidential: &Confidential) -> Arc<Self> {
-        let (reports, confidential) = (Arc::clone(&confidential.reports), Arc::clone(&confidential.workers));
-        Arc::new(Self { uptime: Arc::clone(uptime), workers, confidential, reports })
+        Arc::new(Self {
+            fitness: Fitness::new(Arc::clone(&uptime.core)),
+            notices: Notices::default(),
+            health: Mutex::default(),
+            uptime: Arc::clone(uptime),
+            workers,
+            confidential: Arc::clone(&confidential.workers),
+            reports: Arc::clone(&confidential.reports),
+        })
     }
 
     /// Which worker of this node is down, and why.
     #[must_use]
     pub fn down_worker(&self) -> Option<String> {
-        self.workers.health().down_worker()
+        self.health.lock().down_worker()
     }
 
     /// What else this node keeps failing to do for its application.
     #[must_use]
     pub fn host_failure(&self) -> Option<String> {
-        self.workers.health().failure()
+        self.health.lock().failure()
     }
 
-    /// Why its application leaves this host out.
+    /// Why no host can run a group of confidential workers. The other groups run.
     #[must_use]
-    pub fn exclusion(&self) -> Option<Exclusion> {
-        self.workers.health().exclusion
+    pub fn unsealed_group(&self) -> Option<String> {
+        self.health.lock().unsealed.clone()
     }
 
     /// Whether early epochs keep this host from being paid, which the contracts of releases up to 0.2.0 allow.
     #[must_use]
     pub fn is_host_unpaid(&self) -> bool {
-        self.workers.health().is_unpaid
+        self.health.lock().is_unpaid
     }
 
     /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
@@ -79,9 +95,9 @@ impl Applications {
             Shown::Pass(_) => return None,
             Shown::Voucher(voucher) => {
                 let (slot, terms) = workers.committee_terms(request.lease)?;
-                let validator = self.uptime.validator(node, voucher).await.ok()?;
+                let validator = self.uptime.registry.validator(node, voucher).await.ok()?;
                 let is_drawn =
-                    self.uptime.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
+                    self.uptime.registry.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
                 Some(is_drawn.then_some(validator)?)
             }
         };

@@ -13,15 +13,15 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256, U256, keccak256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_attestation::agent;
 use sublet_buyer::Buyer;
-use sublet_chain::{Application, Version, WorkerPlace};
+use sublet_chain::{Application, ChainError, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_core::{Core, EngineError, random};
 use sublet_infra::specification::Probe;
 use sublet_market::{TunnelTarget, sla::Attestation};
-use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_runtime::{JobEnd, Jobs, Reconciler, Runner};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -115,6 +115,44 @@ impl Watched {
     }
 }
 
+/// Follows the applications, and starts the probes that are due.
+struct Passes<'a> {
+    watch: &'a Arc<WorkerWatch>,
+    /// Slots up to this one may have been signed by an earlier run.
+    began: u64,
+    all: BTreeMap<Address, Watched>,
+    /// The place of the application that is read next.
+    next: usize,
+    /// Passes since the chain was last read.
+    number: u32,
+}
+
+impl Reconciler for Passes<'_> {
+    type Error = ChainError;
+
+    async fn pass(&mut self) -> Result<(), ChainError> {
+        let listed = if self.number == 0 { Some(self.watch.core.chain.applications().await) } else { None };
+        self.number = (self.number + 1) % CHAIN_PASSES;
+        if let Some(Ok(listed)) = &listed {
+            for address in in_turn(listed, &mut self.next) {
+                // Whoever made it may have made it wrong: that keeps nobody from checking the others.
+                match self.watch.look_at(address, self.all.remove(&address)).await {
+                    Ok(watched) => self.all.extend(watched.map(|watched| (address, watched))),
+                    Err(error) => {
+                        tracing::debug!(application = %address, %error, "cannot watch an application")
+                    }
+                }
+            }
+        }
+        for watched in self.all.values() {
+            if let Err(error) = self.watch.pass(watched, self.began).await {
+                tracing::debug!(%error, "cannot tell whose turn it is to look at workers");
+            }
+        }
+        listed.transpose().map(drop)
+    }
+}
+
 impl WorkerWatch {
     /// An engine; nothing happens before [`WorkerWatch::run`].
     #[must_use]
@@ -135,42 +173,9 @@ impl WorkerWatch {
             // This network has no such applications.
             return stop.cancelled().await;
         }
-        let Some(began) = self.uptime.attests_after() else { return stop.cancelled().await };
-        let (mut all, mut next) = (BTreeMap::new(), 0);
-        let mut runner = Runner::every(PASS, &stop);
-        let mut passes = (0..CHAIN_PASSES).cycle();
-        while runner.next().await {
-            if passes.next() == Some(0)
-                && let Err(error) = self.look_at_chain(&mut all, &mut next).await
-            {
-                tracing::warn!(%error, "cannot tell which workers to look at; trying again");
-            }
-            for watched in all.values() {
-                if let Err(error) = self.pass(watched, began).await {
-                    tracing::debug!(%error, "cannot tell whose turn it is to look at workers");
-                }
-            }
-        }
-    }
-
-    /// Reads the applications whose turn it is, from the place `next` on.
-    async fn look_at_chain(
-        &self,
-        all: &mut BTreeMap<Address, Watched>,
-        next: &mut usize,
-    ) -> Result<(), EngineError> {
-        for address in in_turn(&self.core.chain.applications().await?, next) {
-            let known = all.remove(&address);
-            // Whoever made it may have made it wrong: that keeps nobody from looking at the others.
-            match self.look_at(address, known).await {
-                Ok(Some(watched)) => {
-                    all.insert(address, watched);
-                }
-                Ok(None) => {}
-                Err(error) => tracing::debug!(application = %address, %error, "cannot watch an application"),
-            }
-        }
-        Ok(())
+        let Some(began) = self.uptime.attestations.attests_after() else { return stop.cancelled().await };
+        let passes = Passes { watch: &self, began, all: BTreeMap::new(), next: 0, number: 0 };
+        Runner::every(PASS, &stop).run("the workers that this validator checks", passes).await;
     }
 
     async fn look_at(
@@ -242,15 +247,16 @@ impl WorkerWatch {
             return Ok(());
         }
         let terms = terms(watched.application.version);
-        let committees = self.uptime.committees(terms.version, epoch_of(slot)).await?;
-        self.looked().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
+        let committees = self.uptime.registry.committees(terms.version, epoch_of(slot)).await?;
+        self.looked.lock().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
         for worker in watched.workers.iter().filter(|worker| watched.is_due(worker, now)) {
             let is_ours = worker.place.host == self.core.chain.address();
             if is_ours || now < slot.saturating_add(self.moment(worker, slot, length)) {
                 continue;
             }
             let is_drawn = committee_of(&committees, worker.id, slot, &terms).any(|(_, drawn)| drawn == key);
-            if !is_drawn || self.has_looked(worker.id, slot) {
+            // Nobody says two things of one slot.
+            if !is_drawn || self.looked.lock().get(&worker.id).is_some_and(|last| *last >= slot) {
                 continue;
             }
             let node = watched.hosts.get(&worker.place.host).map(|host| host.node).unwrap_or_default();
@@ -258,19 +264,10 @@ impl WorkerWatch {
             let look =
                 Look { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
             if self.jobs.try_start(id, async move { watch.look(&look, &worker).await }) {
-                self.looked().insert(id, slot);
+                self.looked.lock().insert(id, slot);
             }
         }
         Ok(())
-    }
-
-    /// Nobody says two things of one slot.
-    fn has_looked(&self, worker: B256, slot: u64) -> bool {
-        self.looked().get(&worker).is_some_and(|last| *last >= slot)
-    }
-
-    fn looked(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.looked.lock()
     }
 
     /// When this node looks, in seconds of the slot: each validator at a moment of its own.
@@ -298,7 +295,8 @@ impl WorkerWatch {
         let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
         let WorkerPlace { host, seat, .. } = worker.place;
         tracing::info!(%host, seat, slot, up, latency_ms, why = failed, "looked at a worker");
-        let said = self.uptime.attest(Attestation { lease: worker.id, slot, up, latency_ms }).await;
+        let said =
+            self.uptime.attestations.attest(Attestation { lease: worker.id, slot, up, latency_ms }).await;
         if let Err(error) = said {
             tracing::warn!(%host, seat, slot, %error, "cannot say what was found");
         }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use sublet_attestation::{Blob, EndorsementPaths, Endorsements, Tee, emulated, endorsement_paths};
 use tokio::time::Instant;
 
-use super::{ConfidentialError, Outside};
+use super::{ConfidentialError, FetchError, Outside};
 
 /// The revocation list is renewed far more often than it expires.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
@@ -22,7 +22,7 @@ struct Kept {
     fetched_at: Instant,
 }
 
-pub struct Endorser {
+pub(super) struct Endorser {
     outside: Arc<dyn Outside>,
     /// The most recently used is last.
     kept: Mutex<Vec<Kept>>,
@@ -31,7 +31,7 @@ pub struct Endorser {
 }
 
 impl Endorser {
-    pub fn new(outside: Arc<dyn Outside>) -> Self {
+    pub(super) fn new(outside: Arc<dyn Outside>) -> Self {
         Self { outside, kept: Mutex::default(), asked_at: Default::default() }
     }
 
@@ -52,13 +52,13 @@ impl Endorser {
         };
         let known = self.cached(&paths.leaf);
         let is_due = known.as_ref().is_none_or(|kept| kept.fetched_at.elapsed() >= REFRESH_AFTER);
-        let mut fetched = Err("the key service was asked a moment ago".to_owned());
+        let mut fetched = Err(FetchError::Throttled);
         if is_due && asked_at.is_none_or(|at| at.elapsed() >= FETCH_EVERY) {
             *asked_at = Some(Instant::now());
             fetched = self.fetch(&paths).await;
             *asked_at = Some(Instant::now());
         }
-        if let Ok(endorsements) = fetched.clone() {
+        if let Ok(endorsements) = fetched.as_ref().cloned() {
             let mut all = self.kept.lock();
             all.retain(|kept| kept.leaf_path != paths.leaf);
             if all.len() >= MAX_KEPT {
@@ -76,20 +76,23 @@ impl Endorser {
         all.last().cloned()
     }
 
-    async fn fetch(&self, paths: &EndorsementPaths) -> Result<Endorsements, String> {
+    async fn fetch(&self, paths: &EndorsementPaths) -> Result<Endorsements, FetchError> {
         let outside = &self.outside;
         let (leaf, chain, crl) = tokio::try_join!(
             outside.fetch(&paths.leaf),
             outside.fetch(&paths.chain),
             outside.fetch(&paths.crl)
         )?;
-        Endorsements::from_service(leaf, &chain, crl).map_err(|refusal| refusal.to_string())
+        Ok(Endorsements::from_service(leaf, &chain, crl)?)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+    use std::{
+        io,
+        sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    };
 
     use base64::{Engine as _, engine::general_purpose::STANDARD};
     use sublet_attestation::{Hex, Images};
@@ -105,19 +108,19 @@ mod tests {
 
     #[async_trait::async_trait]
     impl Outside for FakeKeyService {
-        async fn measure(&self, _: &str) -> Result<Images, String> {
-            Err("no images".into())
+        async fn measure(&self, _: &str) -> io::Result<Images> {
+            Err(io::Error::other("no images"))
         }
 
-        async fn download(&self, _: &str, _: u64) -> Result<tokio::fs::File, String> {
-            Err("no artifacts".into())
+        async fn download(&self, _: &str, _: u64) -> io::Result<tokio::fs::File> {
+            Err(io::Error::other("no artifacts"))
         }
 
-        async fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
+        async fn fetch(&self, path: &str) -> io::Result<Vec<u8>> {
             match path.rsplit('/').next() {
                 _ if self.is_down.load(Relaxed) => {
                     tokio::time::sleep(2 * FETCH_EVERY).await;
-                    Err("it is down".into())
+                    Err(io::Error::other("it is down"))
                 }
                 Some("crl") => Ok(self.has.crl.0.clone()),
                 Some("cert_chain") => {

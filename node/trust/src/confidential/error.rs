@@ -1,5 +1,7 @@
 //! Why something cannot be done with a confidential machine.
 
+use std::io;
+
 use alloy_primitives::B256;
 use sublet_attestation::{LaunchError, Refusal, ReleaseError, agent};
 use sublet_core::error::{Kind, ServiceError};
@@ -39,7 +41,7 @@ pub enum ConfidentialError {
     )]
     NoLoginKey,
     #[error("cannot compute the measurement of the image {image}: {why}")]
-    Measure { image: String, why: String },
+    Measure { image: String, why: io::Error },
     #[error("the key holder {given:?} is no node's peer id: `sublet node status` on that node shows it")]
     HolderId { given: String },
     #[error("the key holder {peer} cannot be used: {why}; name another one, or try again")]
@@ -71,7 +73,7 @@ pub enum ConfidentialError {
     #[error("unexpected response from a peer or a machine")]
     Unexpected,
     #[error("cannot get the processor's certificates: {0}")]
-    Certificates(String),
+    Certificates(FetchError),
     #[error("the node holds no keys for others: its owner can set confidential.hold_keys = true")]
     HoldsNone,
     #[error("this node cannot read its own key")]
@@ -95,13 +97,29 @@ pub enum ConfidentialError {
     )]
     TooManyBoots(u32),
     #[error("the artifact {name} is not installed: {why}")]
-    Artifact { name: String, why: String },
+    Artifact { name: String, why: FetchError },
     #[error("the machine has not started its workload")]
     NotStarted,
     #[error("the machine has only {vcpus} vCPU and {memory_mib} MiB")]
     TooSmall { vcpus: u32, memory_mib: u64 },
     #[error("this host's machine would get no key: {0}")]
     UnfitHost(Refusal),
+}
+
+/// Why certificates or a worker's artifact are not there.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant has its message")]
+pub enum FetchError {
+    #[error("the key service was asked a moment ago")]
+    Throttled,
+    #[error("it is on IPFS, and orchestrator.ipfs_gateway is not set")]
+    NoIpfsGateway,
+    #[error(transparent)]
+    Download(#[from] io::Error),
+    #[error(transparent)]
+    Invalid(#[from] Refusal),
+    #[error(transparent)]
+    Upload(Box<ConfidentialError>),
 }
 
 /// Why no host can run a group that requires a `tee`.

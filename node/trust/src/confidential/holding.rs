@@ -27,7 +27,7 @@ const HOLDER_LIMIT: Duration = Duration::from_secs(20);
 /// Keeps the holder's key apart from every other use of the node key.
 const KEY_PURPOSE: &[u8] = b"sublet key holder 1";
 
-pub struct Holding {
+pub(super) struct Holding {
     core: Arc<Core>,
     home: Home,
     trust: Trust,
@@ -37,7 +37,7 @@ pub struct Holding {
 }
 
 impl Holding {
-    pub fn new(core: Arc<Core>, home: Home, settings: &ConfidentialSettings) -> Self {
+    pub(super) fn new(core: Arc<Core>, home: Home, settings: &ConfidentialSettings) -> Self {
         Self {
             core,
             home,

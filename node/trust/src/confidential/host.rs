@@ -8,20 +8,17 @@ use parking_lot::Mutex;
 use sublet_adapter::{LeaseOrder, backend::Backend};
 use sublet_attestation::{Attested, Digest, DiskState, Launch, Trust, peer};
 use sublet_core::{Core, EngineError};
-use sublet_market::{
-    Manifest,
-    manifest::{MachineFile, split_image},
-};
+use sublet_market::{Manifest, manifest::split_image};
 use sublet_provider::hooks::ProviderHook;
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use sublet_store::{ChainLease, Promise};
+use sublet_store::{ChainLease, Promise, StoreError};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     ConfidentialError, ConfidentialSettings,
     endorser::Endorser,
     holding::Holding,
-    launch_of,
+    launch_of, set_launch,
     unlock::Courier,
     wire::{Guest as _, Hosted},
 };
@@ -43,7 +40,7 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn new(
+    pub(super) fn new(
         core: &Arc<Core>,
         backend: Arc<dyn Backend>,
         holding: Arc<Holding>,
@@ -111,19 +108,17 @@ impl Host {
     /// Unlocks machines that have rebooted, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let jobs = Jobs::new(stop.clone());
-        let mut runner = Runner::every(LOOK_EVERY, &stop).draining(&jobs);
-        while runner.next().await {
-            let all = self.core.store.all_where(is_running).unwrap_or_else(|error| {
-                tracing::warn!(%error, "cannot read the confidential machines; trying again");
-                Vec::new()
-            });
-            for promise in all {
-                let (host, stop) = (Arc::clone(&self), stop.clone());
+        let pass = || async {
+            for promise in self.core.store.all_where(is_running)? {
+                let host = Arc::clone(&self);
+                let stop = stop.clone();
                 jobs.start(promise.id, async move {
                     stop.run_until_cancelled(Box::pin(host.tend(&promise))).await.unwrap_or(JobEnd::Done)
                 });
             }
-        }
+            Ok::<_, StoreError>(())
+        };
+        Runner::every(LOOK_EVERY, &stop).draining(&jobs).run("confidential machines", pass).await;
     }
 
     async fn tend(&self, promise: &Promise) -> JobEnd {
@@ -185,9 +180,7 @@ impl ProviderHook for Host {
             quorum: None,
             workload: None,
         };
-        manifest
-            .files
-            .insert(Launch::PATH.to_owned(), MachineFile { content: launch.to_bytes().into(), mode: 0o644 });
+        set_launch(manifest, &launch);
         Ok(())
     }
 

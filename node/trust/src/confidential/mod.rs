@@ -30,7 +30,7 @@ mod wire;
 mod worker_host;
 mod worker_reports;
 
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
@@ -38,12 +38,12 @@ use sublet_adapter::backend::Backend;
 use sublet_attestation::{Images, Launch, Trust, peer};
 use sublet_base::home::Home;
 use sublet_core::Core;
-use sublet_market::Manifest;
+use sublet_market::{Manifest, manifest::MachineFile};
 use sublet_p2p::TunnelStream;
 
 use self::{endorser::Endorser, holding::Holding};
 pub use self::{
-    error::{ConfidentialError, SealError},
+    error::{ConfidentialError, FetchError, SealError},
     host::Host,
     sealed::{SealScope, SealedWorker, Sealing, key_holders_of, workload_of},
     tenant::{Attestation, Tenant},
@@ -57,13 +57,13 @@ pub(crate) use self::{
 #[async_trait]
 pub trait Outside: Send + Sync {
     /// Measures this host's own copy of an image. The error ends with its remedy.
-    async fn measure(&self, image: &str) -> Result<Images, String>;
+    async fn measure(&self, image: &str) -> io::Result<Images>;
 
     /// Fetches a path from the processor vendor's key distribution service.
-    async fn fetch(&self, path: &str) -> Result<Vec<u8>, String>;
+    async fn fetch(&self, path: &str) -> io::Result<Vec<u8>>;
 
     /// Downloads a worker's artifact from a URL that a stranger has chosen.
-    async fn download(&self, url: &str, max_bytes: u64) -> Result<tokio::fs::File, String>;
+    async fn download(&self, url: &str, max_bytes: u64) -> io::Result<tokio::fs::File>;
 }
 
 /// `[confidential]`
@@ -89,6 +89,7 @@ pub struct Confidential {
 }
 
 impl Confidential {
+    /// With a `backend`, the node also hosts confidential machines.
     pub fn new(
         core: &Arc<Core>,
         home: &Home,
@@ -139,4 +140,10 @@ impl Confidential {
 #[must_use]
 pub fn launch_of(manifest: &Manifest) -> Option<Launch> {
     Launch::read(&manifest.files.get(Launch::PATH)?.content).ok()
+}
+
+/// Makes a machine a confidential one.
+pub(crate) fn set_launch(manifest: &mut Manifest, launch: &Launch) {
+    let file = MachineFile { content: launch.to_bytes().into(), mode: 0o644 };
+    manifest.files.insert(Launch::PATH.to_owned(), file);
 }

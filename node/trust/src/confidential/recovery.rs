@@ -7,10 +7,9 @@ use ring::hmac;
 use sublet_attestation::{Digest, Launch, peer};
 use sublet_buyer::Buyer;
 use sublet_core::{Core, EngineError};
-use sublet_market::manifest::MachineFile;
 use sublet_store::Purchase;
 
-use super::{holding::Holding, wire::ask_peer};
+use super::{holding::Holding, set_launch, wire::ask_peer};
 
 const PURPOSE: &[u8] = b"sublet launch salt 1";
 /// The salt's first bytes stay random.
@@ -46,9 +45,8 @@ pub(super) async fn recover(
     if !is_marked(&holding.node_secret()?, &launch) {
         return Ok(None);
     }
-    let file = MachineFile { content: launch.to_bytes().into(), mode: 0o644 };
     buyer.update(purchase.id, |purchase| {
-        purchase.manifest.files.insert(Launch::PATH.to_owned(), file);
+        set_launch(&mut purchase.manifest, &launch);
         purchase.access = None;
     })?;
     Ok(Some(*launch))

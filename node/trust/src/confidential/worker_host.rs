@@ -15,7 +15,7 @@ use sublet_core::{Core, EngineError};
 use sublet_infra::specification::over_http;
 
 use super::{
-    ConfidentialError, Outside,
+    ConfidentialError, FetchError, Outside,
     endorser::Endorser,
     holding::Holding,
     sealed::SealedWorker,
@@ -92,7 +92,7 @@ impl WorkerHost {
         let attested = guest.attest(nonce).await?;
         attested.verify(&sealed.seal.launch, nonce, &trust, self.core.now()).map_err(
             |refusal| match refusal {
-                Refusal::Validity { .. } => ConfidentialError::Certificates(refusal.to_string()),
+                Refusal::Validity { .. } => ConfidentialError::Certificates(refusal.into()),
                 _ => ConfidentialError::UnfitHost(refusal),
             },
         )?;
@@ -117,11 +117,10 @@ impl WorkerHost {
         worker: &Assigned<'_>,
         name: &str,
         uri: &str,
-    ) -> Result<(), String> {
-        let url = over_http(uri, worker.ipfs_gateway)
-            .ok_or("it is on IPFS, and orchestrator.ipfs_gateway is not set")?;
+    ) -> Result<(), FetchError> {
+        let url = over_http(uri, worker.ipfs_gateway).ok_or(FetchError::NoIpfsGateway)?;
         let file = self.outside.download(&url, u64::from(worker.sealed.unit.disk_gib) << 30).await?;
-        guest.upload(name, file).await.map_err(|error| error.to_string())
+        guest.upload(name, file).await.map_err(|error| FetchError::Upload(Box::new(error)))
     }
 }
 

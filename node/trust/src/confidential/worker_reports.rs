@@ -21,7 +21,7 @@ use super::{
 };
 
 /// Reports that are asked of this host's workers at a time. An agent drops connections beyond 32, of which holders may have 16.
-pub(crate) const AT_ONCE: usize = 12;
+const AT_ONCE: usize = 12;
 /// What a validator waits for all tests of a worker.
 const VISIT_LIMIT: Duration = Duration::from_secs(60);
 
@@ -34,7 +34,7 @@ pub(crate) struct WorkerReports {
 }
 
 impl WorkerReports {
-    pub(crate) fn new(endorser: Arc<Endorser>, trusts_emulated: bool) -> Self {
+    pub(super) fn new(endorser: Arc<Endorser>, trusts_emulated: bool) -> Self {
         Self { endorser, trusts_emulated, turns: Semaphore::new(AT_ONCE) }
     }
 

@@ -1,8 +1,10 @@
 //! [`CredentialError`].
 
+use std::{io, sync::Arc};
+
 use alloy_primitives::B256;
 use sublet_core::error::{Kind, ServiceError};
-use sublet_identity::Refusal;
+use sublet_identity::{Refusal, WebDid};
 
 /// Why a credential cannot be issued, kept or presented.
 #[derive(Debug, thiserror::Error)]
@@ -24,8 +26,12 @@ pub enum CredentialError {
         "this node has no credential {id}: see `sublet credential list`, or add it with `sublet credential add`"
     )]
     Unknown { id: B256 },
-    #[error("{why}")]
-    IssuerKeys { why: String },
+    #[error("the keys of {issuer} at {}: {error}", .issuer.url())]
+    IssuerKeys { issuer: WebDid, error: Arc<io::Error> },
+    #[error("{0}")]
+    IssuerDocument(Refusal),
+    #[error("its provider does not show it")]
+    NotShown,
     #[error("{} ({})", .0, .0.code())]
     Refused(Refusal),
     #[error(
@@ -43,9 +49,10 @@ impl ServiceError for CredentialError {
             | Self::OtherSubject { .. }
             | Self::CannotSign
             | Self::IssuerKeys { .. }
+            | Self::IssuerDocument(_)
             | Self::Refused(_) => Kind::Invalid,
             Self::Unknown { .. } => Kind::NotFound,
-            Self::Unmet { .. } => Kind::Refused,
+            Self::NotShown | Self::Unmet { .. } => Kind::Refused,
         }
     }
 }

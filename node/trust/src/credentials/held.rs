@@ -59,7 +59,7 @@ impl Credentials {
         let (issuer, now) = (self.core.account.key(), self.core.now());
         let _turn = self.issuing.lock().await;
         let contract = self.core.chain.deployment().credentials()?;
-        let taken = self.places_given(&self.did_of(issuer))?;
+        let taken = self.places(issuer, |_| true)?;
         let start = u32::from_be_bytes(random()?);
         let index =
             self.status_list(issuer).await?.free(start, &taken).ok_or(CredentialError::StatusListFull)?;
@@ -84,8 +84,7 @@ impl Credentials {
     /// # Errors
     /// It is about somebody else, forged, expired or revoked.
     pub async fn add_credential(&self, jwt: String) -> Result<HeldCredential, EngineError> {
-        let keys =
-            self.issuers.keys_for(&jwt, &[]).await.map_err(|why| CredentialError::IssuerKeys { why })?;
+        let keys = self.issuers.keys_for(&jwt, &[]).await?;
         let credential = Credential::read_with(&jwt, &keys).map_err(refused)?;
         let subject = Some(self.did_of(self.core.account.maker()));
         credential.check(&Expected { issuers: &[], subject, now: self.core.now() }).map_err(refused)?;
@@ -112,7 +111,7 @@ impl Credentials {
             None
         } else {
             // All that this node has revoked: an endpoint that lags behind would have us take earlier ones back.
-            self.places_revoked(&self.did_of(issuer))?.into_iter().for_each(|index| list.revoke(index));
+            self.places(issuer, |held| held.revoked)?.into_iter().for_each(|index| list.revoke(index));
             let report =
                 self.core.account.execute(Call::PublishStatusList { list: list.to_gzip().into() }).await?;
             tracing::info!(credential = %id, tx = %report.hash, gas = report.gas_used, "revoked a credential");
@@ -203,10 +202,7 @@ impl Credentials {
     /// # Errors
     /// It is not there.
     pub fn credential(&self, id: B256) -> Result<HeldCredential, EngineError> {
-        self.core
-            .store
-            .get::<HeldCredential>(id.as_slice())?
-            .ok_or_else(|| EngineError::from(CredentialError::Unknown { id }))
+        Ok(self.core.store.get::<HeldCredential>(id.as_slice())?.ok_or(CredentialError::Unknown { id })?)
     }
 
     fn keep(&self, jwt: String) -> Result<HeldCredential, EngineError> {
@@ -226,23 +222,16 @@ impl Credentials {
         StatusList::from_gzip(&self.core.chain.status_list(issuer).await?).map_err(refused)
     }
 
-    fn places_given(&self, issuer: &Did) -> Result<Vec<u32>, EngineError> {
-        self.places(issuer, |_| true)
-    }
-
-    fn places_revoked(&self, issuer: &Did) -> Result<Vec<u32>, EngineError> {
-        self.places(issuer, |held| held.revoked)
-    }
-
+    /// The places in an issuer's status list of some of the stored credentials.
     fn places(
         &self,
-        issuer: &Did,
+        issuer: Address,
         is_meant: impl Fn(&HeldCredential) -> bool,
     ) -> Result<Vec<u32>, EngineError> {
         let all = self.core.store.all::<HeldCredential>()?.into_iter().filter(is_meant);
         let issued = all
             .filter_map(|held| Credential::read_with(&held.jwt, &WebKeys::checked_before()).ok())
-            .filter(|one| one.issuer == *issuer);
+            .filter(|one| one.issuer == self.did_of(issuer));
         Ok(issued.filter_map(|credential| credential.status).map(|status| status.index).collect())
     }
 }

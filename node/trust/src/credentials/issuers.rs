@@ -1,11 +1,13 @@
 //! The keys of issuers that are named by a web address.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_identity::{Did, WebDid, WebKeys, web_issuers};
 use tokio::time::Instant;
+
+use super::error::CredentialError;
 
 /// A key that its issuer has removed counts for at most so long.
 const KEPT_FOR: Duration = Duration::from_secs(300);
@@ -16,10 +18,10 @@ const FAILURE_KEPT_FOR: Duration = Duration::from_secs(10);
 #[async_trait]
 pub trait Documents: Send + Sync {
     /// The bytes at an HTTPS address, or why there are none.
-    async fn fetch(&self, url: &str) -> Result<Vec<u8>, String>;
+    async fn fetch(&self, url: &str) -> io::Result<Vec<u8>>;
 }
 
-type Fetched = Result<Vec<u8>, String>;
+type Fetched = Result<Vec<u8>, Arc<io::Error>>;
 
 /// Resolves `did:web` issuers, and remembers their documents for a while.
 pub struct Issuers {
@@ -39,14 +41,13 @@ impl Issuers {
     ///
     /// # Errors
     /// Which document cannot be had, and why.
-    pub async fn keys_for(&self, text: &str, trusted: &[Did]) -> Result<WebKeys, String> {
+    pub async fn keys_for(&self, text: &str, trusted: &[Did]) -> Result<WebKeys, CredentialError> {
         let mut keys = WebKeys::default();
         for issuer in web_issuers(text) {
             if trusted.is_empty() || trusted.contains(&issuer.did()) {
-                let document = self.document(&issuer).await;
-                let document =
-                    document.map_err(|why| format!("the keys of {issuer} at {}: {why}", issuer.url()))?;
-                keys.add(&issuer, &document).map_err(|refusal| refusal.to_string())?;
+                let failed = |error| CredentialError::IssuerKeys { issuer: issuer.clone(), error };
+                let document = self.document(&issuer).await.map_err(failed)?;
+                keys.add(&issuer, &document).map_err(CredentialError::IssuerDocument)?;
             }
         }
         Ok(keys)
@@ -60,7 +61,7 @@ impl Issuers {
         if let Some((_, fetched)) = kept().get(issuer) {
             return fetched.clone();
         }
-        let fetched = self.documents.fetch(&issuer.url()).await;
+        let fetched = self.documents.fetch(&issuer.url()).await.map_err(Arc::new);
         kept().insert(issuer.clone(), (Instant::now(), fetched.clone()));
         fetched
     }

@@ -3,7 +3,6 @@
 pub mod error;
 mod held;
 mod issuers;
-mod of_buyers;
 mod of_providers;
 mod selling;
 
@@ -23,7 +22,7 @@ pub struct Credentials {
     issuers: Issuers,
     disclosed: Vec<String>,
     required: Requirements,
-    presented: of_buyers::Presented,
+    presented: selling::Presented,
     /// Held while a place in the status list is assigned or revoked.
     issuing: tokio::sync::Mutex<()>,
 }

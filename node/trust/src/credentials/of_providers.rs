@@ -13,7 +13,7 @@ use sublet_buyer::{
     hooks::{BuyerHook, Screen},
 };
 use sublet_core::EngineError;
-use sublet_identity::{Credential, Expected, Reference, Refusal, credential_id};
+use sublet_identity::{Credential, Expected, Reference, credential_id};
 use sublet_infra::BidPolicy;
 use sublet_market::{DeclineCode, Offer, Quote, Rule, TradeTerms, Traits};
 use sublet_store::{Decline, DeclineReason};
@@ -51,7 +51,13 @@ impl Credentials {
                 Ok(Err(error)) => return Ok(Some(silent(&error))),
                 Err(_) => return Ok(Some(silent(&"no answer in time"))),
             };
-            match self.judge(policy, provider, &named, bytes).await? {
+            let mut judged = self.read_named(policy, provider, &named, bytes).await;
+            if let Ok(credential) = &judged
+                && let Err(refusal) = check_status(&self.core.chain, credential).await?
+            {
+                judged = Err(CredentialError::Refused(refusal));
+            }
+            match judged {
                 Ok(credential) => valid.push(credential),
                 Err(why) => refused.push(format!("; {named}: {why}")),
             }
@@ -64,33 +70,21 @@ impl Credentials {
         }))
     }
 
-    /// The credential, or why it does not count.
-    async fn judge(
+    /// The credential that an offer names, if it counts but for its status.
+    async fn read_named(
         &self,
         policy: &BidPolicy,
         provider: Address,
         named: &Reference,
         bytes: Vec<u8>,
-    ) -> Result<Result<Credential, String>, EngineError> {
-        let said = |refusal: Refusal| format!("{refusal} ({})", refusal.code());
+    ) -> Result<Credential, CredentialError> {
         let jwt = String::from_utf8(bytes).ok().filter(|jwt| credential_id(jwt) == named.hash);
-        let Some(jwt) = jwt else { return Ok(Err("its provider does not show it".to_owned())) };
-        let expected = Expected {
-            issuers: &policy.require.issuers,
-            subject: Some(self.did_of(provider)),
-            now: self.core.now(),
-        };
-        let keys = match self.issuers.keys_for(&jwt, expected.issuers).await {
-            Ok(keys) => keys,
-            Err(why) => return Ok(Err(why)),
-        };
+        let jwt = jwt.ok_or(CredentialError::NotShown)?;
+        let subject = Some(self.did_of(provider));
+        let expected = Expected { issuers: &policy.require.issuers, subject, now: self.core.now() };
+        let keys = self.issuers.keys_for(&jwt, expected.issuers).await?;
         let read = Credential::read_with(&jwt, &keys).and_then(|one| one.check(&expected).map(|()| one));
-        let credential = match read {
-            Ok(credential) => credential,
-            Err(refusal) => return Ok(Err(said(refusal))),
-        };
-        let status = check_status(&self.core.chain, &credential).await?;
-        Ok(status.map(|()| credential).map_err(said))
+        read.map_err(CredentialError::Refused)
     }
 }
 

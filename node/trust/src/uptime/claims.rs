@@ -1,91 +1,43 @@
 //! What this node claims, as a party of leases under terms of service: the buyer's rent for slots in which its machine was
 //! down, the provider's proof that a disputed one was up, and the stake of whoever has contradicted itself.
-//!
-//! A pass begins when somebody says that a machine was down, and now and then: a committee's last vote may have come before its
-//! lease was known. What else has its time with service levels is done in the same round.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
 
-use alloy_primitives::{B256, U256};
+use alloy_primitives::B256;
 use sublet_chain::{Decided, SlotFinding, TrustCall, Version};
-use sublet_core::EngineError;
+use sublet_core::{Core, EngineError};
 use sublet_market::{EndReason, LeaseState};
-use sublet_runtime::Runner;
 use sublet_store::{Attested, ChainLease, Purchase};
-use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
 
-use super::{Judged, UptimeService, contain, epoch_of, quorum::agreed, totals::LATE};
+use super::{Judged, LATE, contain, epoch_of, quorum::agreed, registry::Registry};
 
-/// How often it is looked for claims that nobody woke us for.
-const PASS: Duration = Duration::from_secs(30);
-/// Several attestations come at once.
-const GATHER: Duration = Duration::from_secs(1);
 /// Signatures in one transaction, some 10,000 gas each.
 const MOST_SIGNATURES: usize = 500;
 /// Windows for which disputes are kept.
 const KEPT_WINDOWS: u64 = 2;
-/// Rounds between two looks at the balance for validators: ten minutes.
-const FUNDS_ROUNDS: u32 = 20;
 
-/// Claims until `stop`, and does what else there is to do about service levels.
-pub async fn run(uptime: Arc<UptimeService>, stop: CancellationToken) {
-    if uptime.core.chain.deployment().attesting().is_err() {
-        // This network has no service levels.
-        return stop.cancelled().await;
-    }
-    let (mut rounds, mut funded) = (0_u32, BTreeMap::new());
-    let (mut runner, mut due) = (Runner::on_demand(&stop).woken_by(&uptime.outage), Instant::now());
-    // By a deadline, because an outage wakes the runner again and again.
-    while runner.next_or(sleep_until(due)).await {
-        sleep_until(due.min(Instant::now() + GATHER)).await;
-        report("claim what is owed for missing machines", uptime.claim_service_levels().await);
-        if Instant::now() < due {
-            continue;
-        }
-        due = Instant::now() + PASS;
-        match uptime.begin_service_levels().await {
-            Ok(wanted) => {
-                if wanted != funded || rounds.is_multiple_of(FUNDS_ROUNDS) {
-                    // What has failed is tried again in the next round.
-                    funded = if uptime.tend_all_funds(&wanted).await { wanted } else { BTreeMap::new() };
-                }
-            }
-            failed => report("have validators look at machines", failed.map(drop)),
-        }
-        report("have a committee paid", uptime.claim_pay().await);
-        report("get attestations that were missed", uptime.fetch_missed().await);
-        report("count uptime", uptime.count_uptime().await);
-        report("claim for the attestations that were missed", uptime.claim_service_levels().await);
-        rounds = rounds.wrapping_add(1);
-    }
+/// Settles the disputed slots in the store.
+pub(super) struct Credits<'a> {
+    pub(super) core: &'a Core,
+    pub(super) registry: &'a Registry,
 }
 
-fn report(what: &str, done: Result<(), EngineError>) {
-    if let Err(error) = done {
-        tracing::warn!(%error, "cannot {what}; trying again");
-    }
-}
-
-impl UptimeService {
-    async fn claim_service_levels(&self) -> Result<(), EngineError> {
+impl Credits<'_> {
+    pub(super) async fn claim_all(&self) -> Result<(), EngineError> {
         let mut disputes: BTreeMap<B256, Vec<Attested>> = BTreeMap::new();
         for attested in self.core.store.all::<Attested>()? {
             disputes.entry(attested.lease).or_default().push(attested);
         }
         for (lease, slots) in disputes {
-            contain(
-                lease,
-                "claim what is owed for a missing machine",
-                self.settle_disputes(lease, slots).await,
-            );
+            let settled = self.settle_disputes(lease, slots).await;
+            contain(lease, "claim what is owed for a missing machine", settled);
         }
         Ok(())
     }
 
     async fn settle_disputes(&self, lease: B256, slots: Vec<Attested>) -> Result<(), EngineError> {
         let known = self.core.store.get::<ChainLease>(lease.as_slice())?;
-        let terms = self.terms_of_ours(lease).await?;
+        let terms = self.registry.terms_of_ours(lease).await?;
         match known.zip(terms).filter(|(known, terms)| can_be_credited(known, terms.version)) {
             Some((known, terms)) => self.claim_for(&known, &terms, slots).await,
             None => slots.iter().try_for_each(|slot| self.forget(slot)),
@@ -101,8 +53,8 @@ impl UptimeService {
         let oldest = terms.window_of(self.core.now()).saturating_sub(KEPT_WINDOWS);
         let is_buyer = lease.view.buyer == self.core.account.maker();
         let purchase = self.core.store.get::<Purchase>(lease.id.as_slice())?;
-        let Some(from) = self.facts_of(&[lease.id].into()).await?.get(&lease.id).map(|facts| facts.from)
-        else {
+        let facts = self.registry.facts_of(&[lease.id].into()).await?;
+        let Some(from) = facts.get(&lease.id).map(|facts| facts.from) else {
             return Ok(());
         };
         let mut windows: BTreeMap<u64, Vec<SlotFinding>> = BTreeMap::new();
@@ -112,7 +64,7 @@ impl UptimeService {
                 self.forget(&attested)?;
                 continue;
             }
-            self.slash(&attested).await;
+            slash(self.core, &attested).await;
             attested.votes.retain(|(validator, _)| !slashed.contains(validator));
             let end = attested.slot.saturating_add(terms.slot.into());
             // Its provider has done as it was told.
@@ -122,7 +74,7 @@ impl UptimeService {
             if is_excused || attested.slot < from || end > u64::from(lease.view.funded_until) {
                 continue;
             }
-            let committees = self.committees(terms.version, epoch_of(attested.slot)).await;
+            let committees = self.registry.committees(terms.version, epoch_of(attested.slot)).await;
             let Some(committees) = contain(lease.id, "read the committee of a slot", committees) else {
                 continue;
             };
@@ -131,14 +83,11 @@ impl UptimeService {
                 (is_buyer, agreed(&committees, terms, &attested, true), down.is_some())
             {
                 contain(lease.id, "prove that a machine was up", self.confirm(lease.id, terms, up).await);
-            } else if let (true, Some(finding)) = (is_buyer, down)
-                && contain(
-                    lease.id,
-                    "show the seed of a slot",
-                    self.keep_provable(terms.version, &attested).await,
-                ) == Some(true)
-            {
-                windows.entry(terms.window_of(attested.slot)).or_default().push(finding);
+            } else if let (true, Some(finding)) = (is_buyer, down) {
+                let is_provable = self.keep_provable(terms.version, &attested).await;
+                if contain(lease.id, "show the seed of a slot", is_provable) == Some(true) {
+                    windows.entry(terms.window_of(attested.slot)).or_default().push(finding);
+                }
             }
         }
         for (window, findings) in windows {
@@ -164,7 +113,7 @@ impl UptimeService {
             self.core.chain.decided(terms.version, lease.id, window).await?;
         findings.retain(|finding| (terms.bit_of(finding.slot) & (missed | confirmed)).is_zero());
         let all = findings.iter().fold(missed, |all, finding| all | terms.bit_of(finding.slot));
-        let secs = terms.owed(count(all)).saturating_sub(terms.owed(count(missed)));
+        let secs = terms.owed(all.count_ones()).saturating_sub(terms.owed(missed.count_ones()));
         if findings.is_empty() || secs == 0 {
             return Ok(());
         }
@@ -186,7 +135,7 @@ impl UptimeService {
     /// Shows the seed of a missed slot as soon as it is missed: the chain forgets the seed's block long before the window ends.
     /// Returns false, and forgets the slot, where that is too late.
     async fn keep_provable(&self, version: Version, attested: &Attested) -> Result<bool, EngineError> {
-        match self.draw(version, attested.slot).await {
+        match draw(self.core, version, attested.slot).await {
             Err(EngineError::Chain(error)) if error.revert_name() == Some("UnknownBlock") => {
                 let (lease, slot) = (attested.lease, attested.slot);
                 tracing::warn!(%lease, slot, "a missed slot cannot be claimed: the chain no longer knows the block of its seed");
@@ -197,16 +146,17 @@ impl UptimeService {
     }
 
     /// When the credit for an outage that began at `since` has come at the latest, if its first whole slot is owed.
-    pub(crate) async fn credit_due_by(&self, id: B256, since: u64) -> Result<Option<u64>, EngineError> {
-        let Some(terms) = self.terms_of_ours(id).await? else { return Ok(None) };
+    pub(super) async fn due_by(&self, id: B256, since: u64) -> Result<Option<u64>, EngineError> {
+        let Some(terms) = self.registry.terms_of_ours(id).await? else { return Ok(None) };
         let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(None) };
         let slot = terms.slot_at(since).saturating_add(terms.slot.into());
         let end = slot.saturating_add(terms.slot.into());
         let counts = (1..=slot).contains(&self.core.chain.counts_from(terms.version, id).await?)
             && end <= lease.view.funded_until.into();
-        let missed = count(self.core.chain.decided(terms.version, id, terms.window_of(slot)).await?.missed);
+        let missed =
+            self.core.chain.decided(terms.version, id, terms.window_of(slot)).await?.missed.count_ones();
         let is_owed = terms.owed(missed.saturating_add(1)) > terms.owed(missed);
-        let has_validators = self.needed_now(id, &terms).await? > 0;
+        let has_validators = self.registry.needed_now(id, &terms).await? > 0;
         Ok((counts && is_owed && has_validators).then(|| end.saturating_add(LATE)))
     }
 
@@ -216,38 +166,12 @@ impl UptimeService {
         if !(terms.bit_of(finding.slot) & (missed | confirmed)).is_zero() {
             return Ok(());
         }
-        self.draw(terms.version, finding.slot).await?;
+        draw(self.core, terms.version, finding.slot).await?;
         let slot = finding.slot;
         let done =
             self.core.account.execute(terms.version.call(TrustCall::Confirm { lease, finding })).await?;
         tracing::warn!(%lease, slot, tx = %done.hash, "a committee said both that a machine was up and down; proved that it was up");
         Ok(())
-    }
-
-    /// Makes sure that the contract can check the committee of a slot: the first version has to be shown a block.
-    pub(crate) async fn draw(&self, version: Version, slot: u64) -> Result<(), EngineError> {
-        if version == Version::First
-            && let Some(call) = self.core.chain.undrawn(epoch_of(slot)).await?
-        {
-            self.core.account.execute(version.call(call)).await?;
-        }
-        Ok(())
-    }
-
-    /// Has the stakes of a validator burned that has contradicted itself. Others may be faster: that is no trouble.
-    pub(crate) async fn slash(&self, attested: &Attested) {
-        let Some((validator, one, other)) = attested.contradiction() else { return };
-        for version in self.core.chain.deployment().versions() {
-            if matches!(self.core.chain.validator(*version, validator).await, Ok((false, 0, _)) | Err(_)) {
-                continue;
-            }
-            match self.core.account.execute(version.call(TrustCall::Slash { one, other })).await {
-                Ok(done) => {
-                    tracing::warn!(%validator, tx = %done.hash, "a validator has contradicted itself: its stake is burned")
-                }
-                Err(error) => tracing::debug!(%validator, %error, "cannot have a stake burned"),
-            }
-        }
     }
 
     fn forget(&self, attested: &Attested) -> Result<(), EngineError> {
@@ -261,6 +185,28 @@ fn can_be_credited(lease: &ChainLease, version: Version) -> bool {
         || (version == Version::Second && lease.view.reason == Some(EndReason::ProviderClosed))
 }
 
-fn count(bits: U256) -> usize {
-    bits.count_ones()
+/// Makes sure that the contract can check the committee of a slot: the first version has to be shown a block.
+pub(crate) async fn draw(core: &Core, version: Version, slot: u64) -> Result<(), EngineError> {
+    if version == Version::First
+        && let Some(call) = core.chain.undrawn(epoch_of(slot)).await?
+    {
+        core.account.execute(version.call(call)).await?;
+    }
+    Ok(())
+}
+
+/// Has the stakes of a validator burned that has contradicted itself. Others may be faster: that is no trouble.
+pub(crate) async fn slash(core: &Core, attested: &Attested) {
+    let Some((validator, one, other)) = attested.contradiction() else { return };
+    for version in core.chain.deployment().versions() {
+        if matches!(core.chain.validator(*version, validator).await, Ok((false, 0, _)) | Err(_)) {
+            continue;
+        }
+        match core.account.execute(version.call(TrustCall::Slash { one, other })).await {
+            Ok(done) => {
+                tracing::warn!(%validator, tx = %done.hash, "a validator has contradicted itself: its stake is burned")
+            }
+            Err(error) => tracing::debug!(%validator, %error, "cannot have a stake burned"),
+        }
+    }
 }

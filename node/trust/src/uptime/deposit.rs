@@ -1,36 +1,141 @@
-//! What an uptime promise costs its buyer beside the rent, and whether anybody can check it.
+//! A buyer's node asks validators to check its machines, and keeps a deposit for their pay.
 
-use sublet_chain::{LEAST_SEATS, Version};
-use sublet_core::{
-    EngineError,
-    ledger::{Cost, cost::shortest_checked},
-};
-use sublet_market::{
-    Traits,
-    amount::{format_about, format_at_least, format_duration},
-    sla::SlaTerms,
-};
+use std::collections::BTreeMap;
+
+use alloy_primitives::{B256, U256};
+use parking_lot::Mutex;
+use sublet_chain::{Funds, TrustCall, Version};
+use sublet_core::{Core, EngineError, ledger::Cost};
+use sublet_market::amount::format_amount;
 use sublet_store::{Purchase, TOKEN_LABEL};
 
-use super::{UptimeService, epoch_of};
+use super::{contain, error::UptimeError, registry::Registry};
 
-impl UptimeService {
-    /// Why validators do not check this buyer's machines: their deposit could not be made.
-    #[must_use]
-    pub fn deposit_trouble(&self) -> Option<String> {
-        self.state.deposit_trouble.lock().clone()
+/// Pays for the checks of this buyer's leases.
+pub(super) struct Deposits<'a> {
+    pub(super) core: &'a Core,
+    pub(super) registry: &'a Registry,
+    /// Why a deposit could not be made.
+    pub(super) trouble: &'a Mutex<Option<String>>,
+}
+
+impl Deposits<'_> {
+    /// Asks validators to check the machines of this buyer's leases. Gives what a slot of each may cost together in each
+    /// version of the contracts, base units.
+    pub(super) async fn begin_checks(&self) -> Result<BTreeMap<Version, u128>, EngineError> {
+        let maker = self.core.account.maker();
+        let mut pay: BTreeMap<Version, u128> =
+            self.core.chain.deployment().versions().iter().map(|version| (*version, 0)).collect();
+        let mut leases = self.registry.under_terms().await?;
+        leases.retain(|(lease, _)| lease.view.buyer == maker);
+        // Without gas nobody can be asked for anything.
+        if leases.is_empty() || !self.core.account.has_gas().await? {
+            return Ok(pay);
+        }
+        let checked = self.registry.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
+        for (lease, terms) in leases {
+            let deposit = terms.pay(lease.view.rate);
+            let quoted =
+                self.core.store.get::<Purchase>(lease.id.as_slice())?.and_then(|one| one.validators_deposit);
+            if quoted.is_some_and(|quoted| quoted < deposit) {
+                continue;
+            }
+            pay.entry(terms.version).and_modify(|pay| *pay = pay.saturating_add(deposit));
+            if !checked.contains_key(&lease.id) {
+                let begun = self.begin(terms.version, lease.id).await;
+                contain(lease.id, "have validators look at a machine", begun);
+            }
+        }
+        Ok(pay)
     }
 
-    pub(super) fn note_deposit_trouble(&self, trouble: Option<String>) {
-        *self.state.deposit_trouble.lock() = trouble;
+    async fn begin(&self, version: Version, lease: B256) -> Result<(), EngineError> {
+        if self.core.chain.counts_from(version, lease).await? == 0 {
+            let done = self.core.account.execute(version.call(TrustCall::Begin { lease })).await?;
+            tracing::info!(%lease, tx = %done.hash, "validators look at a machine from the second next epoch on");
+        }
+        self.registry.forget(&lease);
+        Ok(())
+    }
+
+    /// Adjusts the deposit in each version of the contracts, and notes why a deposit is missing. Says whether all deposits are made.
+    pub(super) async fn fund_all(&self, wanted: &BTreeMap<Version, u128>) -> bool {
+        let mut is_funded = true;
+        let mut trouble = None;
+        for (version, amount) in wanted {
+            let Err(error) = self.fund(*version, *amount).await else { continue };
+            tracing::warn!(%error, "cannot tend the balance for validators; trying again");
+            is_funded &= *amount == 0;
+            trouble = match error {
+                _ if *amount == 0 => trouble,
+                // An endpoint that fails says nothing about the deposit.
+                EngineError::Chain(error) if error.is_retryable() => {
+                    trouble.or_else(|| self.trouble.lock().clone())
+                }
+                error => Some(error.to_string()),
+            };
+        }
+        *self.trouble.lock() = trouble;
+        is_funded
+    }
+
+    /// Keeps as much in the contract as this buyer's leases may have to pay at once, and takes back what is not needed.
+    async fn fund(&self, version: Version, wanted: u128) -> Result<(), EngineError> {
+        let maker = self.core.account.maker();
+        let key = self.core.account.key();
+        if wanted > 0 {
+            let Funds { amount, free_at } = self.core.chain.funds_of(version, maker).await?;
+            let beyond = if amount < wanted { self.deposits_beyond_budgets(version).await? } else { 0 };
+            let missing = wanted.saturating_sub(beyond).saturating_sub(amount);
+            if missing > 0 || free_at > 0 {
+                self.put_in(version, missing).await?;
+            }
+        }
+        if wanted > 0 && key == maker {
+            return Ok(());
+        }
+        let Funds { amount: worth, free_at } = self.core.chain.funds_of(version, key).await?;
+        let call = match free_at {
+            _ if worth == 0 => return Ok(()),
+            0 => TrustCall::Release { worth },
+            free_at if free_at <= self.core.now() => TrustCall::TakeFunds { worth },
+            _ => return Ok(()),
+        };
+        let done = self.core.account.execute(version.call(call)).await?;
+        tracing::info!(call = done.call, amount = %format_amount(worth), tx = %done.hash, "what is left or earned of validators' pay");
+        Ok(())
+    }
+
+    async fn put_in(&self, version: Version, missing: u128) -> Result<(), EngineError> {
+        let token = self.core.chain.deployment().unit();
+        let key = self.core.account.key();
+        let missing = token.payable(missing);
+        let wallet = self.core.chain.balances(key).await?.wallet;
+        if wallet < missing {
+            let _lock = self.core.ledger.lock().await;
+            let more = token.payable(missing - wallet);
+            let left = self.core.means().await?.left();
+            if left < more || self.core.account.operator().is_some() {
+                return Err(UptimeError::DepositUnfunded { missing, key, wallet, left }.into());
+            }
+            self.core.account.withdraw(more).await?;
+        }
+        let coins = U256::from(token.coins(missing));
+        if !coins.is_zero() {
+            self.core.account.execute(version.call(TrustCall::ApproveFunds { coins })).await?;
+        }
+        let call = TrustCall::Fund { account: self.core.account.maker(), coins };
+        let done = self.core.account.execute(version.call(call)).await?;
+        tracing::info!(amount = %format_amount(missing), tx = %done.hash, "put in what validators may earn");
+        Ok(())
     }
 
     /// The deposits that are not refilled now, base units. Chance has drawn these leases of tokens and jobs so often that their
     /// budgets do not cover another payout.
-    pub(super) async fn deposits_beyond_budgets(&self, version: Version) -> Result<u128, EngineError> {
+    async fn deposits_beyond_budgets(&self, version: Version) -> Result<u128, EngineError> {
         let now = self.core.now();
         let mut beyond = 0_u128;
-        for (lease, terms) in self.under_terms().await? {
+        for (lease, terms) in self.registry.under_terms().await? {
             let purchase = self.core.store.get::<Purchase>(lease.id.as_slice())?;
             let has_budget = |it: &Purchase| it.pooled || it.policy.labels.contains_key(TOKEN_LABEL);
             let cost = Cost::so_far(purchase.filter(has_budget).as_ref(), &lease, now);
@@ -48,82 +153,5 @@ impl UptimeService {
             }
         }
         Ok(beyond)
-    }
-
-    /// Where the account cannot make a further `deposit` for validators. `free` is its balance in the Market, and `rent` what
-    /// it needs there. All are base units.
-    pub(crate) async fn doubt_about_deposit(
-        &self,
-        deposit: u128,
-        free: u128,
-        rent: u128,
-    ) -> Result<Option<String>, EngineError> {
-        if deposit == 0 {
-            return Ok(None);
-        }
-        let open = self.core.store.all::<Purchase>()?.into_iter().filter(Purchase::is_open);
-        let wanted = open.filter_map(|one| one.validators_deposit).fold(deposit, u128::saturating_add);
-        let held = self
-            .core
-            .chain
-            .funds_of(self.core.chain.deployment().newest(), self.core.account.maker())
-            .await?
-            .amount;
-        let wallet = self.core.chain.balances(self.core.account.key()).await?.wallet;
-        let spare = free.saturating_add(wallet).saturating_sub(rent);
-        let missing = wanted.saturating_sub(held).saturating_sub(spare);
-        Ok((missing > 0).then(|| {
-            format!(
-                "up to {} are missing for the validators' deposit: nobody checks the uptime promise until they are in the wallet",
-                format_at_least(missing)
-            )
-        }))
-    }
-
-    /// What speaks against the uptime promise that a bid with these traits, rate and deposit asks for.
-    pub(crate) async fn doubts_about_promise(
-        &self,
-        traits: &Traits,
-        rate: u64,
-        deposit: u128,
-    ) -> Vec<String> {
-        let Ok(Some(terms)) = SlaTerms::of(traits) else { return Vec::new() };
-        let mut doubts = Vec::new();
-        if deposit == 0 && terms.pay_bps > 0 {
-            doubts.push(format!(
-                "validators do not check a lease of less than {}, also after a top-up: the uptime promise pays nothing",
-                format_duration(shortest_checked(&terms))
-            ));
-        }
-        let version = self.core.chain.deployment().newest();
-        if version == Version::Second {
-            doubts.extend(self.doubt_about_backing(&terms, rate).await);
-        }
-        match self.committees(version, epoch_of(self.core.now())).await.map(|committees| committees.row.len()) {
-            Ok(0) => doubts
-                .push("this market has no validators, or too few: nobody checks the uptime promise".to_owned()),
-            Ok(count) if count < usize::from(terms.committee) => doubts.push(format!(
-                "the uptime promise is meant for {} validators, and this market has {count}: {} of them decide it",
-                terms.committee,
-                terms.needed(count)
-            )),
-            Ok(_) => {}
-            Err(error) => doubts.push(format!("the validators of this market cannot be counted: {error}")),
-        }
-        doubts
-    }
-
-    /// Where the validators' stake does not back the credit for one hour of an outage.
-    async fn doubt_about_backing(&self, terms: &SlaTerms, rate: u64) -> Option<String> {
-        if usize::from(terms.committee) < LEAST_SEATS {
-            return Some(format!("a committee needs {LEAST_SEATS} slots: the uptime promise pays nothing"));
-        }
-        let most = self.core.chain.backing(terms).await.ok()?;
-        (1..u128::from(rate).saturating_mul(3_600)).contains(&most).then(|| {
-            format!(
-                "the validators' stake backs credits of {} a week from one provider, less than an hour of this rent",
-                format_about(most)
-            )
-        })
     }
 }

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use ring::signature::{ED25519, UnparsedPublicKey};
-use sublet_core::moves::inquire;
+use sublet_core::{Core, moves::inquire};
 use sublet_market::{
     inquiry::{Inquiry, Reply},
     stop::StopNotice,
 };
 use tokio::time::timeout;
-
-use super::UptimeService;
 
 /// How long each party may take: a vote is due within its slot.
 const ANSWER_LIMIT: Duration = Duration::from_secs(4);
@@ -23,19 +21,16 @@ pub(super) struct Parties {
     pub(super) provider: B256,
 }
 
-impl UptimeService {
-    /// Whether the buyer has signed that its machine need not answer at `moment`. The buyer's own answer is the newest, so the
-    /// provider's copy counts only without one.
-    pub(super) async fn is_excused(&self, lease: B256, parties: Parties, moment: u64) -> bool {
-        let until = async |node| {
-            let asked =
-                timeout(ANSWER_LIMIT, inquire(&self.core, node, lease, &Inquiry::StopNotice { lease })).await;
-            let Ok(Ok((Reply::Stopped(notice), _))) = asked else { return None };
-            signed_until(&notice, lease, parties.buyer)
-        };
-        let (own, copy) = tokio::join!(until(parties.buyer), until(parties.provider));
-        own.or(copy).is_some_and(|until| moment < until)
-    }
+/// Whether the buyer has signed that its machine need not answer at `moment`. The buyer's own answer is the newest, so the
+/// provider's copy counts only without one.
+pub(super) async fn is_excused(core: &Core, lease: B256, parties: Parties, moment: u64) -> bool {
+    let until = async |node| {
+        let asked = timeout(ANSWER_LIMIT, inquire(core, node, lease, &Inquiry::StopNotice { lease })).await;
+        let Ok(Ok((Reply::Stopped(notice), _))) = asked else { return None };
+        signed_until(&notice, lease, parties.buyer)
+    };
+    let (own, copy) = tokio::join!(until(parties.buyer), until(parties.provider));
+    own.or(copy).is_some_and(|until| moment < until)
 }
 
 /// The end of a notice, if the node `buyer` has signed it for this lease.

@@ -6,7 +6,7 @@
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_chain::Version;
-use sublet_core::EngineError;
+use sublet_core::{Core, EngineError};
 use sublet_market::{
     Decline, DeclineCode, Offer,
     amount::format_about,
@@ -14,8 +14,6 @@ use sublet_market::{
 };
 use sublet_provider::declines::busy;
 use sublet_store::Promise;
-
-use super::UptimeService;
 
 const DAY: u64 = 86_400;
 /// Seconds in which a buyer's allowance refills.
@@ -32,9 +30,9 @@ struct Reading {
     credited: u128,
 }
 
-/// While asks are declined: the chain time at which that may end, and the base units that were paid.
+/// While asks are declined, it has the chain time at which that may end, and the base units that were paid.
 #[derive(Debug, Default)]
-pub(super) struct Pause(Mutex<Option<(u64, u128)>>);
+pub(super) struct Exposure(Mutex<Option<(u64, u128)>>);
 
 /// The readings of the last week, the oldest first, and one for each day at most.
 fn with_reading(mut readings: Vec<Reading>, new: Reading) -> Vec<Reading> {
@@ -46,12 +44,11 @@ fn with_reading(mut readings: Vec<Reading>, new: Reading) -> Vec<Reading> {
     readings
 }
 
-impl UptimeService {
+impl Exposure {
     /// Why this provider declines new leases under an uptime promise.
-    #[must_use]
-    pub fn promise_trouble(&self) -> Option<String> {
-        let pause = *self.state.pause.0.lock();
-        let (_, paid) = pause.filter(|(until, _)| self.core.now() < *until)?;
+    pub(super) fn trouble(&self, now: u64) -> Option<String> {
+        let pause = *self.0.lock();
+        let (_, paid) = pause.filter(|(until, _)| now < *until)?;
         Some(format!(
             "new leases with an uptime promise are declined for up to a week: their credits have cost {}, more than one \
              buyer for each machine can claim",
@@ -60,13 +57,13 @@ impl UptimeService {
     }
 
     /// Declines a lease of an offer with a promise while the last week's credits are too high.
-    pub(super) async fn check_exposure(&self, offer: &Offer) -> Result<(), Decline> {
+    pub(super) async fn check(&self, core: &Core, offer: &Offer) -> Result<(), Decline> {
         let Ok(Some(terms)) = SlaTerms::of(&offer.traits) else { return Ok(()) };
-        if self.core.chain.deployment().newest() == Version::First {
+        if core.chain.deployment().newest() == Version::First {
             return Ok(());
         }
-        let pause = self.excess(&terms, offer.units).await.map_err(|error| busy(&error))?;
-        *self.state.pause.0.lock() = pause;
+        let pause = Self::excess(core, &terms, offer.units).await.map_err(|error| busy(&error))?;
+        *self.0.lock() = pause;
         match pause {
             Some(_) => {
                 Err(Decline::new(DeclineCode::Unable, "the provider makes no new uptime promises this week"))
@@ -75,9 +72,8 @@ impl UptimeService {
         }
     }
 
-    /// The content of a [`Pause`], if one is due. `unsold` are the units that the offer has left.
-    async fn excess(&self, terms: &SlaTerms, unsold: u32) -> Result<Option<(u64, u128)>, EngineError> {
-        let core = &self.core;
+    /// The content of an [`Exposure`], if a pause is due. `unsold` are the units that the offer has left.
+    async fn excess(core: &Core, terms: &SlaTerms, unsold: u32) -> Result<Option<(u64, u128)>, EngineError> {
         let credited = core.chain.record_of(core.account.maker()).await?.credited;
         let stored = core.store.meta::<Vec<Reading>>(READINGS_KEY)?.unwrap_or_default();
         let readings = with_reading(stored.clone(), Reading { at: core.now(), credited });

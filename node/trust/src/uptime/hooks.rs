@@ -5,26 +5,33 @@ use std::collections::HashMap;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use sublet_buyer::hooks::{BuyerHook, Draft, Screen};
-use sublet_core::EngineError;
+use sublet_chain::{ChainError, TrustCall};
+use sublet_core::{Core, EngineError};
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Bid, Decline, Offer, Rule, Traits, TunnelRefusal, Voucher,
-    sla::{EPOCH, Percent},
+    sla::{Percent, SlaTerms, arbiter_of, arbiter_trait},
 };
 use sublet_provider::hooks::ProviderHook;
 
-use super::UptimeService;
+use super::{UptimeService, error::UptimeError, warnings};
 
 #[async_trait]
 impl BuyerHook for UptimeService {
+    /// Adds the arbiter of the terms of service that the traits name.
     async fn bid_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
-        self.want_service_levels(&traits).await
+        let Some((terms, arbiter)) = arbiter_for(&self.core, &traits).await? else { return Ok(traits) };
+        // A bid that continues an old lease names the arbiter of the first version, and would fit no offer with both.
+        let former = arbiter_of(&traits);
+        let is_same = self.registry.terms_of(former).await?.is_some_and(|judged| judged.terms == terms);
+        let kept = traits.iter().filter(|one| !is_same || *one != arbiter_trait(former));
+        with_arbiter(&Traits::new(kept).map_err(EngineError::input)?, arbiter)
     }
 
     async fn warnings(&self, draft: &Draft<'_>) -> Result<Vec<String>, EngineError> {
-        let mut warnings = self.doubts_about_promise(draft.traits, draft.max_rate, draft.deposit).await;
-        warnings.extend(self.doubt_about_deposit(draft.deposit, draft.free, draft.needed).await?);
-        Ok(warnings)
+        let mut all = warnings::of_promise(&self.core, &self.registry, draft).await;
+        all.extend(warnings::of_deposit(&self.core, draft).await?);
+        Ok(all)
     }
 
     /// The minimum uptime stays on this node, because each node has heard other attestations.
@@ -49,19 +56,26 @@ impl BuyerHook for UptimeService {
     }
 
     async fn keep_until(&self, lease: B256, since: u64) -> Result<Option<u64>, EngineError> {
-        self.credit_due_by(lease, since).await
+        self.credits().due_by(lease, since).await
     }
 }
 
 #[async_trait]
 impl ProviderHook for UptimeService {
+    /// Adds the arbiter of the terms of service that the traits name, and deploys it if there is none.
     async fn offer_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
-        self.offer_service_levels(&traits).await
+        let Some((terms, arbiter)) = arbiter_for(&self.core, &traits).await? else { return Ok(traits) };
+        let version = self.core.chain.deployment().newest();
+        if self.core.chain.terms_of(version, arbiter).await?.is_none() {
+            let made = self.core.account.execute(version.call(TrustCall::Offer { terms })).await?;
+            tracing::info!(%terms, %arbiter, tx = %made.hash, "made the arbiter of new terms of service");
+        }
+        with_arbiter(&traits, arbiter)
     }
 
     async fn admit_to(&self, offer: &Offer, bid: &Bid) -> Result<(), Decline> {
         // A bid without an arbiter takes the offer without its promise.
-        if bid.arbiter.is_zero() { Ok(()) } else { self.check_exposure(offer).await }
+        if bid.arbiter.is_zero() { Ok(()) } else { self.exposure.check(&self.core, offer).await }
     }
 
     async fn inspector(
@@ -70,12 +84,12 @@ impl ProviderHook for UptimeService {
         voucher: &Voucher,
         lease: Option<B256>,
     ) -> Result<Option<Address>, TunnelRefusal> {
-        let validator = self.validator(node, voucher).await?;
+        let validator = self.registry.validator(node, voucher).await?;
         let Some(lease) = lease else { return Ok(Some(validator)) };
         let is_drawn = async {
             // The provider refuses probes of a lease without terms.
-            let Some(terms) = self.terms_of_ours(lease).await? else { return Ok(true) };
-            self.is_drawn_now((lease, terms.slot), &terms, validator).await
+            let Some(terms) = self.registry.terms_of_ours(lease).await? else { return Ok(true) };
+            self.registry.is_drawn_now((lease, terms.slot), &terms, validator).await
         };
         is_drawn.await.map(|is_drawn| is_drawn.then_some(validator)).map_err(|error| {
             tracing::debug!(%node, %error, "cannot tell whether a validator is drawn");
@@ -84,16 +98,18 @@ impl ProviderHook for UptimeService {
     }
 }
 
-impl UptimeService {
-    /// The validator for whom the peer `node` speaks.
-    pub(crate) async fn validator(&self, node: B256, voucher: &Voucher) -> Result<Address, TunnelRefusal> {
-        let core = &self.core;
-        let signer = voucher.signer(node, &core.chain.domain()).ok().filter(|_| voucher.until >= core.now());
-        let signer = signer.ok_or(TunnelRefusal::NotGranted)?;
-        let is_validator = self.is_validator(signer, core.now() / EPOCH).await.map_err(|error| {
-            tracing::debug!(%node, %error, "cannot tell whether a visitor is a validator");
-            TunnelRefusal::Busy
-        })?;
-        is_validator.then_some(signer).ok_or(TunnelRefusal::NotGranted)
+async fn arbiter_for(core: &Core, traits: &Traits) -> Result<Option<(SlaTerms, Address)>, EngineError> {
+    let terms = SlaTerms::of(traits).map_err(EngineError::input)?;
+    let Some(terms) = terms else { return Ok(None) };
+    match core.chain.arbiter_of(&terms).await {
+        Ok(arbiter) => Ok(Some((terms, arbiter))),
+        Err(error @ ChainError::NoCompanion { .. }) => Err(UptimeError::NoArbiter(error).into()),
+        Err(error) => Err(error.into()),
     }
+}
+
+fn with_arbiter(traits: &Traits, arbiter: Address) -> Result<Traits, EngineError> {
+    let wanted = arbiter_trait(arbiter);
+    let all = traits.iter().chain([wanted.as_str()]);
+    Traits::new(all).map_err(EngineError::input)
 }

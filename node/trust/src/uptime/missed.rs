@@ -3,11 +3,10 @@
 use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{B256, keccak256};
-use parking_lot::Mutex;
-use sublet_core::{EngineError, error::LocalError};
+use sublet_core::{Core, EngineError, error::LocalError};
 use tokio::time::timeout;
 
-use super::{Judged, UptimeService, contain, totals::LATE};
+use super::{Judged, LATE, attestations::Attestations, contain, registry::Registry};
 
 /// How old a slot may be, seconds.
 const OLDEST: u64 = 86_400;
@@ -18,21 +17,29 @@ const MOST_ANSWERS: usize = 16;
 /// How long one of them may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// The newest slot of each lease for which peers were asked.
-#[derive(Debug, Default)]
-pub(super) struct Asked(Mutex<HashMap<B256, u64>>);
+/// Fetches missed attestations from peers.
+pub(super) struct Backfill<'a> {
+    core: &'a Core,
+    registry: &'a Registry,
+    attestations: &'a Attestations,
+    /// The newest slot of each lease for which peers were asked.
+    asked: HashMap<B256, u64>,
+}
 
-impl UptimeService {
+impl<'a> Backfill<'a> {
+    pub(super) fn new(core: &'a Core, registry: &'a Registry, attestations: &'a Attestations) -> Self {
+        Self { core, registry, attestations, asked: HashMap::new() }
+    }
+
     /// Asks peers for what this node has not heard of its own machines: once for each slot.
-    pub(super) async fn fetch_missed(&self) -> Result<(), EngineError> {
-        let leases = self.under_terms().await?;
-        let facts = self.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
-        let asked = || self.state.asked.0.lock();
-        asked().retain(|lease, _| leases.iter().any(|(one, _)| one.id == *lease));
+    pub(super) async fn fetch(&mut self) -> Result<(), EngineError> {
+        let leases = self.registry.under_terms().await?;
+        let facts = self.registry.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
+        self.asked.retain(|lease, _| leases.iter().any(|(one, _)| one.id == *lease));
         for (lease, terms) in leases {
             let newest =
                 terms.slot_at(self.core.now().saturating_sub(LATE)).saturating_sub(terms.slot.into());
-            let known = asked().get(&lease.id).copied().unwrap_or_default();
+            let known = self.asked.get(&lease.id).copied().unwrap_or_default();
             // None where no validator looks yet.
             let Some(counts) = facts.get(&lease.id).map(|facts| facts.from) else { continue };
             if counts > newest || known >= newest {
@@ -44,7 +51,7 @@ impl UptimeService {
                 other => other.map(|_| true),
             };
             if contain(lease.id, "get attestations that were missed", is_done) == Some(true) {
-                asked().insert(lease.id, newest);
+                self.asked.insert(lease.id, newest);
             }
         }
         Ok(())
@@ -58,7 +65,7 @@ impl UptimeService {
         from: u64,
         newest: u64,
     ) -> Result<Option<u64>, EngineError> {
-        let needed = self.needed_now(lease, terms).await?;
+        let needed = self.registry.needed_now(lease, terms).await?;
         let mut slot = terms.slot_at(from.max(self.core.now().saturating_sub(OLDEST)));
         while slot <= newest {
             if self.core.p2p.said().of_slot(lease, slot).len() < needed {
@@ -89,7 +96,7 @@ impl UptimeService {
                 answered = true;
                 let Some(last) = answer.last().map(|signed| signed.attestation.slot) else { break };
                 for signed in answer.iter().filter(|signed| signed.attestation.lease == lease) {
-                    taken += usize::from(self.take_attestation(signed, OLDEST).await?.is_some());
+                    taken += usize::from(self.attestations.take(signed, OLDEST).await?.is_some());
                 }
                 if last < next || last >= newest {
                     break;

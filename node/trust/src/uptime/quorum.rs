@@ -17,7 +17,8 @@ pub(super) fn majority(
     attested: &Attested,
     up: bool,
 ) -> Option<Vec<Vote>> {
-    counted(committees, terms, attested, up).map(|(_, votes)| votes)
+    let (needed, votes) = votes_of(committees, terms, attested, up);
+    (needed > 0 && votes.len() >= needed).then_some(votes)
 }
 
 /// The same with no more votes than are needed, as the contract takes them.
@@ -27,8 +28,8 @@ pub(crate) fn agreed(
     attested: &Attested,
     up: bool,
 ) -> Option<SlotFinding> {
-    let (needed, votes) = counted(committees, terms, attested, up)?;
-    Some(finding(attested.slot, votes.into_iter().take(needed)))
+    let (needed, votes) = votes_of(committees, terms, attested, up);
+    (needed > 0 && votes.len() >= needed).then(|| finding(attested.slot, votes.into_iter().take(needed)))
 }
 
 /// How many of a slot's probes failed, and how many there were; `None` if they are fewer than a quorum. Each validator probes at
@@ -48,17 +49,7 @@ pub(super) fn down_share(committees: &Committees, terms: &SlaTerms, attested: &A
     (needed > 0 && all >= needed).then(|| (small(down), small(all)))
 }
 
-/// How many votes are needed, and all that there are, if they are enough.
-fn counted(
-    committees: &Committees,
-    terms: &SlaTerms,
-    attested: &Attested,
-    up: bool,
-) -> Option<(usize, Vec<Vote>)> {
-    let (needed, all) = votes_of(committees, terms, attested, up);
-    (needed > 0 && all.len() >= needed).then_some((needed, all))
-}
-
+/// How many votes are needed, and those that say `up`.
 fn votes_of(committees: &Committees, terms: &SlaTerms, attested: &Attested, up: bool) -> (usize, Vec<Vote>) {
     let Attested { lease, slot, votes } = attested;
     let seats: Vec<_> = committee_of(committees, *lease, *slot, terms).collect();

@@ -1,14 +1,18 @@
 //! A validator's stakes: in which versions of the contracts it has them, and the reveals that the second one demands.
 
-use std::sync::Arc;
+use std::convert::Infallible;
 
 use alloy_primitives::{B256, U256};
+use parking_lot::Mutex;
 use sublet_chain::{Duty, HashChain, TrustCall, Version};
 use sublet_core::{Core, EngineError, error::LocalError};
 use sublet_market::amount::format_amount;
+use sublet_runtime::Reconciler;
 
-use super::{UptimeService, epoch_of};
-use crate::uptime::error::UptimeError;
+use super::{epoch_of, error::UptimeError};
+
+/// Passes between two reviews of the stakes: a minute.
+const REVIEW_PASSES: u32 = 30;
 
 /// Where a node is to be a validator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,52 +24,67 @@ pub enum Staking {
 }
 
 /// The stakes of this node.
-pub(super) struct Stakes {
-    core: Arc<Core>,
+pub(super) struct Stakes<'a> {
+    core: &'a Core,
     wanted: Staking,
+    /// What keeps this node from being a validator, for its owner.
+    trouble: &'a Mutex<Option<String>>,
+    /// What the last review of the stakes has found.
+    finding: Option<String>,
+    /// Passes since that review.
+    passes: u32,
     /// The newest epoch in which there is nothing left to reveal.
     revealed: u64,
     /// The chain of hashes, with the number of its stake.
     chain: Option<(u64, HashChain)>,
 }
 
-impl UptimeService {
-    /// What keeps this node from being a validator, for its owner.
-    #[must_use]
-    pub fn validator_trouble(&self) -> Option<String> {
-        self.state.stake_trouble.lock().clone()
-    }
+impl Reconciler for Stakes<'_> {
+    /// A failure is reported to the owner as a condition.
+    type Error = Infallible;
 
-    /// Notes it, and logs what is new.
-    pub(super) fn note_validator_trouble(&self, trouble: Option<String>) {
-        let mut known = self.state.stake_trouble.lock();
+    async fn pass(&mut self) -> Result<(), Infallible> {
+        if self.passes == 0 {
+            let failed = |error| Some(format!("this validator cannot join or leave: {error}"));
+            self.finding = self.review().await.unwrap_or_else(failed);
+        }
+        self.passes = (self.passes + 1) % REVIEW_PASSES;
+        let trouble = match self.reveal().await {
+            Ok(()) => self.finding.clone(),
+            Err(error) => {
+                Some(format!("this validator cannot reveal, which is fined at the end of the epoch: {error}"))
+            }
+        };
+        let mut known = self.trouble.lock();
         if let Some(problem) = trouble.as_ref().filter(|_| *known != trouble) {
             tracing::warn!(problem, "this node does not serve as a validator as it should");
         }
         *known = trouble;
+        Ok(())
     }
 }
 
-impl Stakes {
-    pub(super) fn new(core: Arc<Core>, wanted: Staking) -> Self {
-        Self { core, wanted, revealed: 0, chain: None }
+impl<'a> Stakes<'a> {
+    pub(super) fn new(core: &'a Core, wanted: Staking, trouble: &'a Mutex<Option<String>>) -> Self {
+        Self { core, wanted, trouble, finding: None, passes: 0, revealed: 0, chain: None }
     }
 
-    /// Joins, or leaves and takes a stake back when it is free.
-    pub(super) async fn tend(&mut self) -> Result<(), EngineError> {
+    /// Joins, or leaves and takes a stake back when it is free. Returns what the owner should know.
+    async fn review(&mut self) -> Result<Option<String>, EngineError> {
         // A reorganisation may have taken a reveal back.
         self.revealed = 0;
         let wanted = self.wanted_versions().await?;
         let mut done = Ok(());
         // The newest first, where the wallet has only one stake.
         for version in self.core.chain.deployment().versions().iter().rev() {
-            done = done.and(self.tend_in(*version, wanted.contains(version)).await);
+            done = done.and(self.join_or_leave(*version, wanted.contains(version)).await);
         }
-        done
+        done?;
+        self.remark().await
     }
 
     /// What the owner should know of stakes that are in order otherwise.
-    pub(super) async fn remark(&self) -> Result<Option<String>, EngineError> {
+    async fn remark(&self) -> Result<Option<String>, EngineError> {
         let (chain, key) = (&self.core.chain, self.core.account.key());
         if chain.deployment().newest() == Version::First {
             return Ok(None);
@@ -106,8 +125,8 @@ impl Stakes {
         Ok(if seated.is_empty() { vec![newest] } else { seated })
     }
 
-    async fn tend_in(&mut self, version: Version, stay: bool) -> Result<(), EngineError> {
-        let core = Arc::clone(&self.core);
+    async fn join_or_leave(&mut self, version: Version, stay: bool) -> Result<(), EngineError> {
+        let core = self.core;
         let (is_seated, free_at, coins) = core.chain.validator(version, core.account.key()).await?;
         let is_free = free_at > 0 && free_at <= core.now();
         let calls = match (stay, is_seated) {
@@ -125,7 +144,8 @@ impl Stakes {
     }
 
     async fn joining(&mut self, version: Version, coins: U256) -> Result<Vec<TrustCall>, EngineError> {
-        let (core, key) = (Arc::clone(&self.core), self.core.account.key());
+        let core = self.core;
+        let key = core.account.key();
         if core.chain.slashed(version).await?.contains(&key) {
             return Err(UptimeError::StakeBurned { key }.into());
         }
@@ -145,8 +165,8 @@ impl Stakes {
     }
 
     /// Reveals if this node is drawn for that, also in the epochs after it has left.
-    pub(super) async fn reveal(&mut self) -> Result<(), EngineError> {
-        let core = Arc::clone(&self.core);
+    async fn reveal(&mut self) -> Result<(), EngineError> {
+        let core = self.core;
         if core.chain.deployment().newest() == Version::First || self.revealed >= epoch_of(core.now()) {
             return Ok(());
         }
@@ -160,7 +180,7 @@ impl Stakes {
                     tracing::warn!(
                         "this validator's hash chain is used up or lost: it leaves, and joins again in a week"
                     );
-                    self.tend_in(Version::Second, false).await?;
+                    self.join_or_leave(Version::Second, false).await?;
                 }
             }
         }

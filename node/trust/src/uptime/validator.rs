@@ -21,21 +21,19 @@ use sublet_market::{
     LeaseState,
     sla::{Attestation, SlaTerms},
 };
-use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_runtime::{JobEnd, Jobs, Reconciler, Runner};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Judged, UptimeService, contain,
-    excuse::Parties,
+    error::UptimeError,
+    excuse::{Parties, is_excused},
     stake::{Stakes, Staking},
 };
-use crate::uptime::error::UptimeError;
 
 /// How often leases are looked at.
 const PASS: Duration = Duration::from_secs(2);
-/// Passes between two looks at the stake: a minute.
-const STAKE_PASSES: u32 = 30;
 /// Blocks after which the position in the chain is stored.
 const STORED_EVERY: u64 = 1_000;
 /// Leases that one question names.
@@ -106,6 +104,31 @@ impl Memory {
     }
 }
 
+/// Starts the probes that are due.
+struct Probes<'a> {
+    validator: &'a Arc<Validator>,
+    memory: Memory,
+    /// Slots up to this one may have been signed by an earlier run.
+    began: u64,
+    /// Whether a probe had to wait in the last pass.
+    is_behind: bool,
+}
+
+impl Reconciler for Probes<'_> {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        self.validator.read_news(&mut self.memory).await?;
+        self.is_behind = !self.validator.start_looks(&mut self.memory, self.began).await;
+        Ok(())
+    }
+
+    /// A probe that had to wait starts as soon as another ends, because its slot may be almost over.
+    async fn trigger(&mut self) {
+        if self.is_behind { self.validator.jobs.finished().notified().await } else { pending().await }
+    }
+}
+
 impl Validator {
     /// An engine; nothing happens before [`Validator::run`].
     #[must_use]
@@ -115,81 +138,44 @@ impl Validator {
         staking: Staking,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let (keys, over) = (Mutex::default(), Mutex::default());
         Arc::new(Self {
             core: Arc::clone(&uptime.core),
             uptime,
             buyer,
             staking,
             jobs: Jobs::new(stop),
-            keys,
-            over,
+            keys: Mutex::default(),
+            over: Mutex::default(),
             secret: RandomState::new(),
         })
     }
 
     /// Looks at machines until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let Some(began) = self.uptime.attests_after() else { return stop.cancelled().await };
-        self.uptime.state.earnings.is_validator.store(true, Ordering::Relaxed);
+        let Some(began) = self.uptime.attestations.attests_after() else { return stop.cancelled().await };
+        self.uptime.is_validator.store(true, Ordering::Relaxed);
         let stored = self.core.store.meta(&self.memory_key()).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the validator's position in the chain: reading all of it");
             None
         });
-        let mut memory = stored.unwrap_or_else(|| Memory {
+        let memory = stored.unwrap_or_else(|| Memory {
             next_block: self.core.chain.deployment().block,
             ..Memory::default()
         });
-        let looking = async {
-            let (mut runner, mut is_behind) = (Runner::every(PASS, &stop), false);
-            while runner.next_or(self.until_free(is_behind)).await {
-                if let Err(error) = self.read_news(&mut memory).await {
-                    tracing::warn!(%error, "cannot tell which machines to look at; trying again");
-                    continue;
-                }
-                is_behind = !self.start_looks(&mut memory, began).await;
-            }
-        };
+        let stakes = Stakes::new(&self.core, self.staking.clone(), &self.uptime.stake_trouble);
+        let probes = Probes { validator: &self, memory, began, is_behind: false };
         // Side by side: a transaction that waits for its block holds up no probe.
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
-            () = self.keep_stakes(&stop) => {}
-            () = looking => {}
+            () = Runner::every(PASS, &stop).run("this validator's stakes", stakes) => {}
+            () = Runner::every(PASS, &stop).run("the machines that this validator checks", probes) => {}
         }
     }
 
     /// A market that was extended has logs in further contracts, also in blocks that were read.
     fn memory_key(&self) -> String {
         format!("validator_memory_{}", self.core.chain.deployment().versions().len())
-    }
-
-    async fn keep_stakes(&self, stop: &CancellationToken) {
-        let mut stakes = Stakes::new(Arc::clone(&self.core), self.staking.clone());
-        let mut of_stakes = None;
-        let mut runner = Runner::every(PASS, stop);
-        let mut passes = (0..STAKE_PASSES).cycle();
-        while runner.next().await {
-            if passes.next() == Some(0) {
-                let tended = async {
-                    stakes.tend().await?;
-                    stakes.remark().await
-                };
-                of_stakes = tended
-                    .await
-                    .unwrap_or_else(|error| Some(format!("this validator cannot join or leave: {error}")));
-            }
-            let of_reveal = stakes.reveal().await.err();
-            let of_reveal = of_reveal.map(|error| {
-                format!("this validator cannot reveal, which is fined at the end of the epoch: {error}")
-            });
-            self.uptime.note_validator_trouble(of_reveal.or_else(|| of_stakes.clone()));
-        }
-    }
-
-    /// A look that had to wait starts as soon as another ends, because its slot may be almost over.
-    async fn until_free(&self, is_behind: bool) {
-        if is_behind { self.jobs.finished().notified().await } else { pending().await }
     }
 
     async fn read_news(&self, memory: &mut Memory) -> Result<(), EngineError> {
@@ -223,7 +209,7 @@ impl Validator {
             if !is_new || !counts || now < slot.saturating_add(self.moment(*lease, slot, &terms)) {
                 continue;
             }
-            let is_drawn = self.uptime.is_drawn((*lease, slot), &terms, key).await;
+            let is_drawn = self.uptime.registry.is_drawn(*lease, slot, &terms, key).await;
             let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
             if watched.nodes.provider != self.core.node && is_drawn {
                 let (validator, lease, watched) = (Arc::clone(self), *lease, *watched);
@@ -254,7 +240,7 @@ impl Validator {
                 let Some(nodes) = memory.opened.remove(lease) else { continue };
                 if view.state == LeaseState::Active
                     && memory.watched.len() < MOST_WATCHED
-                    && let Some(terms) = self.uptime.terms_of(arbiter).await?
+                    && let Some(terms) = self.uptime.registry.terms_of(arbiter).await?
                 {
                     let until = view.funded_until.into();
                     let (buyer, rate, from) = (view.buyer, view.rate, *from);
@@ -315,14 +301,15 @@ impl Validator {
         if !up && !self.may_blame(lease).await {
             return JobEnd::Done;
         }
-        if !up && self.uptime.is_excused(lease, nodes, moment).await {
+        if !up && is_excused(&self.core, lease, nodes, moment).await {
             tracing::info!(%lease, slot, "abstaining: the machine is down by its buyer's wish");
             return JobEnd::Done;
         }
         let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
         let why = found.err().map(|error| error.to_string());
         tracing::info!(%lease, slot, up, latency_ms, why, "looked at a machine");
-        if let Err(error) = self.uptime.attest(Attestation { lease, slot, up, latency_ms }).await {
+        if let Err(error) = self.uptime.attestations.attest(Attestation { lease, slot, up, latency_ms }).await
+        {
             tracing::warn!(%lease, slot, %error, "cannot say what was found");
         }
         JobEnd::Done

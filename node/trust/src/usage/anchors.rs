@@ -5,16 +5,17 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use alloy_primitives::B256;
 use sublet_base::failpoint;
 use sublet_chain::{Call, Deployment};
-use sublet_core::{Core, EngineError};
+use sublet_core::{
+    Core, EngineError,
+    error::{Kind, ServiceError},
+};
 use sublet_market::{
     Domain,
     usage::{UsageProof, merkle},
 };
-use sublet_runtime::Runner;
+use sublet_runtime::{Reconciler, Runner};
 use sublet_store::{ChainLease, Store, StoreError, UsageAnchor, UsageLog};
 use tokio_util::sync::CancellationToken;
-
-use crate::usage::error::UsageError;
 
 /// How often it is looked whether it is time.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -25,19 +26,52 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(600);
 /// Seconds by which this node's chain time may have lagged, or a reorganisation may have moved a lease's start.
 const CLOCK_MARGIN: u64 = 86_400;
 
+/// Why a usage record cannot be proved.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("this node has no usage record {number} of lease {lease}: see `sublet usage show {lease}`")]
+    NoRecord { number: u64, lease: B256 },
+    #[error("usage record {number} of lease {lease} is not anchored yet: run `sublet usage anchor` first")]
+    NotAnchored { number: u64, lease: B256 },
+}
+
+impl ServiceError for UsageError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::NoRecord { .. } => Kind::NotFound,
+            Self::NotAnchored { .. } => Kind::Invalid,
+        }
+    }
+}
+
 /// Anchors this node's usage records by itself, once in `every`, until `stop`.
 pub async fn run(anchors: Arc<Anchors>, every: Duration, stop: CancellationToken) {
-    let mut pause = LOOK_EVERY;
-    let mut runner = Runner::on_demand(&stop).delayed();
-    while runner.next_or(tokio::time::sleep(pause)).await {
-        pause = match anchors.anchor_when_due(every).await {
-            Ok(true) => LOOK_EVERY,
-            Ok(false) => PAUSE_WITHOUT_RECORDS,
-            Err(error) => {
-                tracing::warn!(%error, "cannot anchor usage records; trying again in ten minutes");
-                PAUSE_AFTER_FAILURE
-            }
-        };
+    let schedule = Schedule { anchors, every, pause: LOOK_EVERY };
+    Runner::on_demand(&stop).delayed().run("the anchors of usage records", schedule).await;
+}
+
+struct Schedule {
+    anchors: Arc<Anchors>,
+    every: Duration,
+    /// Until the next pass.
+    pause: Duration,
+}
+
+impl Reconciler for Schedule {
+    type Error = EngineError;
+
+    async fn pass(&mut self) -> Result<(), EngineError> {
+        self.pause = PAUSE_AFTER_FAILURE;
+        let core = &self.anchors.core;
+        let last = core.store.last_anchored_at()?.unwrap_or(0);
+        let is_due = core.now() >= last.saturating_add(self.every.as_secs());
+        let is_empty = is_due && self.anchors.anchor_usage().await?.is_none();
+        self.pause = if is_empty { PAUSE_WITHOUT_RECORDS } else { LOOK_EVERY };
+        Ok(())
+    }
+
+    async fn trigger(&mut self) {
+        tokio::time::sleep(self.pause).await;
     }
 }
 
@@ -49,15 +83,9 @@ pub struct Anchors {
 }
 
 impl Anchors {
+    /// Starts nothing: see [`run`].
     pub fn new(core: Arc<Core>) -> Self {
         Self { core, anchoring: Default::default() }
-    }
-
-    /// Gives `false` where it is time and there is nothing to anchor.
-    async fn anchor_when_due(&self, every: Duration) -> Result<bool, EngineError> {
-        let last = self.core.store.last_anchored_at()?.unwrap_or(0);
-        let is_due = self.core.now() >= last.saturating_add(every.as_secs());
-        Ok(!is_due || self.anchor_usage().await?.is_some())
     }
 
     /// Anchors the root over all usage records that this node has and has not anchored, by one transaction. `None` where

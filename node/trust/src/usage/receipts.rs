@@ -93,6 +93,7 @@ pub struct Receipts {
 }
 
 impl Receipts {
+    /// For the leases of `buyer`.
     pub fn new(core: Arc<Core>, buyer: Arc<Buyer>) -> Self {
         Self { core, buyer, records: Default::default() }
     }

@@ -54,26 +54,24 @@ impl ProviderHook for Recorder {
         if let Err(error) = self.record_usage(readings, lease, is_last).await {
             tracing::warn!(%lease, %error, "cannot record what the machine has used");
         }
-        Ok(super::head(&self.core.store, lease)?.map(|head| head.digest))
+        // The digest of the newest record stands for all records before it.
+        Ok(self.core.store.find::<UsageLog>(lease.as_slice())?.filter(|log| log.next > 0).map(|log| log.head))
     }
 }
 
 impl Recorder {
+    /// Starts nothing: see [`Recorder::run`].
     pub fn new(core: Arc<Core>) -> Self {
         Self { core, records: Default::default(), recorded: Notify::new() }
     }
 
     /// Makes and sends records until `stop`.
     pub async fn run(&self, readings: &dyn Readings, stop: &CancellationToken) {
-        let mut runner = Runner::every(LOOK_EVERY, stop).woken_by(&self.recorded);
-        while runner.next().await {
-            if let Err(error) = self.make_due_records(readings).await {
-                tracing::warn!(%error, "cannot record what machines use; trying again");
-            }
-            if let Some(Err(error)) = stop.run_until_cancelled(self.send_records()).await {
-                tracing::warn!(%error, "cannot send usage records; trying again");
-            }
-        }
+        let pass = || async {
+            let made = self.make_due_records(readings).await;
+            made.and(stop.run_until_cancelled(self.send_records()).await.unwrap_or(Ok(())))
+        };
+        Runner::every(LOOK_EVERY, stop).woken_by(&self.recorded).run("usage records", pass).await;
     }
 
     async fn make_due_records(&self, readings: &dyn Readings) -> Result<(), EngineError> {

@@ -278,7 +278,7 @@ impl Source<'_> {
     ) -> io::Result<()> {
         write_message(stream, &MoveAnswer::Noted).await?;
         let (mut content, mut block) = (parcel.content.take(parcel.bytes), Vec::new());
-        let line = self.state.progress.line(order.from);
+        let line = self.progress.line(order.from);
         loop {
             block.clear();
             (&mut content).take(MOVE_BLOCK_BYTES as u64).read_to_end(&mut block).await?;
@@ -313,8 +313,8 @@ impl Source<'_> {
         sha256: B256,
     ) -> Result<MoveAnswer, MoveAnswer> {
         self.leaving(node, order)?;
-        self.state.going.until_sent(&order.from).await;
-        let _turn = self.state.turn.lock().await;
+        self.going.until_sent(&order.from).await;
+        let _turn = self.going.turn.lock().await;
         let promise = self.leaving(node, order)?;
         let came = promise.arrival.as_ref().and_then(|arrival| arrival.release);
         let departure = promise.departure.filter(|departure| departure.order.to == order.to);
@@ -324,7 +324,7 @@ impl Source<'_> {
         if let Some(release) = departure.release {
             return Ok(MoveAnswer::Released(release));
         }
-        let sent = self.state.going.sent(&order.from).filter(|_| departure.live);
+        let sent = self.going.sent(&order.from).filter(|_| departure.live);
         let left = if departure.live { sent.map(|sent| sent.memory) } else { departure.packed };
         if left.is_none_or(|left| left.sha256 != sha256) {
             return Err(MoveAnswer::NotNow("the machine was packed anew".to_owned()));
@@ -371,11 +371,11 @@ impl Source<'_> {
 
     /// The step that lets a machine start here again whose destination is silent, or could not begin.
     pub(crate) async fn take_back(&self, id: B256) -> Result<(), EngineError> {
-        let _turn = self.state.turn.lock().await;
+        let _turn = self.going.turn.lock().await;
         let promise = self.core.store.get::<Promise>(id.as_slice())?;
         let Some(departure) = promise.and_then(|promise| promise.departure) else { return Ok(()) };
         let now = self.core.now();
-        if while_leaving(&departure, None, self.state.going.has(&id), now) != Step::TakeBack {
+        if while_leaving(&departure, None, self.going.has(&id), now) != Step::TakeBack {
             // Its destination was heard meanwhile.
             return Ok(());
         }

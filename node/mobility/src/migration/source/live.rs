@@ -60,7 +60,7 @@ impl Source<'_> {
         let instance = self.machines.backend().describe(order.from).await.map_err(|e| not_now(&e))?;
         if !instance.is_some_and(|instance| instance.is_running()) {
             // It may stand still for an attempt that has just failed, and goes on in a moment.
-            let is_going = self.state.going.has(&order.from);
+            let is_going = self.going.has(&order.from);
             let why = "the machine does not run";
             return Err(if is_going { MoveAnswer::NotNow(why.to_owned()) } else { never(why) });
         }
@@ -83,7 +83,7 @@ impl Source<'_> {
         };
         // One that stands still has a last word to wait for.
         if let Some(departure) = departure.filter(is_it)
-            && self.state.going.sent(&order.from).is_none()
+            && self.going.sent(&order.from).is_none()
         {
             return Ok(departure.start_by);
         }
@@ -114,7 +114,7 @@ impl Source<'_> {
     ) -> Option<(Stream<'_>, Duration)> {
         match self.deadline(node, order) {
             Ok(start_by) => {
-                let open = self.state.going.open(order.from);
+                let open = self.going.open(order.from);
                 let said = timeout(ANSWER_LIMIT, write_message(stream, &MoveAnswer::Noted)).await;
                 let left = Duration::from_secs(start_by.saturating_sub(self.core.now()));
                 matches!(said, Ok(Ok(()))).then_some((open, left))
@@ -138,14 +138,14 @@ impl Source<'_> {
             Ok::<_, EngineError>(live.send_memory(lease, Box::new(stream)).await?)
         };
         let late = || EngineError::from(MigrationError::LeftLate);
-        let told = self.state.progress.line(lease).follow(|| async { live.progress(lease).await.ok() });
+        let told = self.progress.line(lease).follow(|| async { live.progress(lease).await.ok() });
         let sent = tokio::select! {
             sent = timeout(left, sent) => sent.unwrap_or_else(|_| Err(late())),
             never = told => match never {},
         };
         match sent {
             Ok(sent) => {
-                self.state.going.note_sent(lease, Some(sent));
+                self.going.note_sent(lease, Some(sent));
                 failpoint::reach(&["provider.serve.sent"]);
                 sleep(RELEASED_WITHIN).await;
             }
@@ -161,8 +161,8 @@ impl Source<'_> {
     }
 
     async fn stay_unless_released(&self, lease: B256) -> Result<(), EngineError> {
-        let _turn = self.state.turn.lock().await;
-        self.state.going.note_sent(lease, None);
+        let _turn = self.going.turn.lock().await;
+        self.going.note_sent(lease, None);
         let promise = self.core.store.get::<Promise>(lease.as_slice())?;
         match promise.and_then(|promise| promise.departure) {
             Some(departure) if departure.live && departure.release.is_none() => self.stay(lease).await,

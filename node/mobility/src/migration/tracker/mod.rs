@@ -11,10 +11,9 @@ use sublet_base::phase::BuyerPhase;
 use sublet_buyer::Buyer;
 use sublet_core::{Core, EngineError, error::LeaseError, moves::ask, node_key};
 use sublet_market::{EndReason, LeaseState, MoveAnswer, MoveOrder, MoveRequest};
-use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
 
-use crate::migration::error::MigrationError;
+use crate::{job_end, migration::error::MigrationError};
 
 /// For so many seconds after its new lease has ended, a machine may still be on its way back.
 const WAY_BACK: u64 = 300;
@@ -26,6 +25,7 @@ pub struct Tracker<'a> {
 }
 
 impl<'a> Tracker<'a> {
+    /// For the migrations of `buyer`.
     pub fn new(buyer: &'a Buyer) -> Self {
         Self { core: buyer.core(), buyer }
     }
@@ -104,13 +104,8 @@ impl<'a> Tracker<'a> {
     fn start_order(buyer: &Arc<Buyer>, id: B256, old: B256) {
         let engine = Arc::clone(buyer);
         buyer.start_job(id, async move {
-            match Tracker::new(&engine).order_move(id, old).await {
-                Ok(()) => JobEnd::Done,
-                Err(error) => {
-                    tracing::warn!(lease = %id, %error, "the new provider does not know yet where the machine is");
-                    JobEnd::Failed
-                }
-            }
+            let ordered = Tracker::new(&engine).order_move(id, old).await;
+            job_end(id, "the new provider does not know yet where the machine is", ordered)
         });
     }
 
