@@ -345,12 +345,10 @@ impl Home {
     pub fn ssh_seed(&self) -> Result<Zeroizing<[u8; 32]>, HomeError> {
         let path = self.ssh_key();
         let text = read_secret(&path)?;
-        let key = ssh_key::PrivateKey::from_openssh(text.as_str()).map_err(|error| error.to_string());
-        let seed = key.and_then(|key| match key.key_data().ed25519() {
-            Some(pair) => Ok(Zeroizing::new(pair.private.to_bytes())),
-            None => Err("it is not of the type ed25519".to_owned()),
-        });
-        seed.map_err(|reason| HomeError::BadSshKey { path, reason })
+        let bad = |reason| HomeError::BadSshKey { path: path.clone(), reason };
+        let key = ssh_key::PrivateKey::from_openssh(text.as_str()).map_err(|error| bad(error.to_string()))?;
+        let pair = key.key_data().ed25519().ok_or_else(|| bad("it is not of the type ed25519".to_owned()))?;
+        Ok(Zeroizing::new(pair.private.to_bytes()))
     }
 
     /// Fails if the public key that machines are given is not that of the key that logs in. Formats that only ssh itself reads pass.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLock;
 use sublet_market::sla::{ATTESTATION_BYTES, SignedAttestation};
 
 use super::{
@@ -66,19 +66,19 @@ impl Said {
     #[must_use]
     pub fn knows(&self, signed: &SignedAttestation) -> bool {
         let key = (signed.attestation.slot, signed.attestation.lease);
-        self.read().slots.get(&key).is_some_and(|votes| votes.iter().any(|(_, known)| known == signed))
+        self.0.read().slots.get(&key).is_some_and(|votes| votes.iter().any(|(_, known)| known == signed))
     }
 
     /// What was said of one slot of a lease.
     #[must_use]
     pub fn of_slot(&self, lease: B256, slot: u64) -> Vec<Vote> {
-        self.read().slots.get(&(slot, lease)).cloned().unwrap_or_default()
+        self.0.read().slots.get(&(slot, lease)).cloned().unwrap_or_default()
     }
 
     /// The slots of a lease from one on, the oldest first.
     #[must_use]
     pub fn of_lease(&self, lease: B256, from: u64) -> Vec<(u64, Vec<Vote>)> {
-        let kept = self.read();
+        let kept = self.0.read();
         let slots = kept.slots.range((from, B256::ZERO)..).filter(|((_, of), _)| *of == lease);
         slots.map(|((slot, _), votes)| (*slot, votes.clone())).collect()
     }
@@ -86,7 +86,7 @@ impl Said {
     /// The slots of all leases that began before a second, the oldest first.
     #[must_use]
     pub fn before(&self, end: u64) -> BTreeSet<(u64, B256)> {
-        self.read().slots.range(..(end, B256::ZERO)).map(|(key, _)| *key).collect()
+        self.0.read().slots.range(..(end, B256::ZERO)).map(|(key, _)| *key).collect()
     }
 
     /// What a peer gets that asks for a lease from a slot on.
@@ -99,10 +99,6 @@ impl Said {
             answer.extend(votes.into_iter().map(|(_, signed)| signed));
         }
         answer
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Kept> {
-        self.0.read()
     }
 }
 

@@ -137,7 +137,6 @@ impl Behaviour {
         let sync = request_response::Config::default()
             .with_request_timeout(sync::REQUEST_LIMIT)
             .with_max_concurrent_streams(sync::MAX_STREAMS);
-        let support = request_response::ProtocolSupport::Full;
         Ok(Self {
             banned: allow_block_list::Behaviour::default(),
             limits: connection_limits::Behaviour::new(connection_limits(config.max_connections)),
@@ -146,18 +145,10 @@ impl Behaviour {
             ping: ping::Behaviour::new(ping()),
             kad: Inspected::new(kad(&config.keypair, names, config.discover)),
             mdns: mdns(config)?.into(),
-            trade: request_response::Behaviour::with_codec(codec, [(TRADE, support.clone())], trade.clone()),
-            sync: request_response::Behaviour::with_codec(SyncCodec::default(), [(SYNC, support.clone())], sync),
-            credentials: request_response::Behaviour::with_codec(
-                CredentialCodec::default(),
-                [(CREDENTIALS, support.clone())],
-                trade.clone(),
-            ),
-            attestations: request_response::Behaviour::with_codec(
-                AttestationCodec::default(),
-                [(ATTESTATIONS, support)],
-                trade,
-            ),
+            trade: requests(codec, TRADE, trade.clone()),
+            sync: requests(SyncCodec::default(), SYNC, sync),
+            credentials: requests(CredentialCodec::default(), CREDENTIALS, trade.clone()),
+            attestations: requests(AttestationCodec::default(), ATTESTATIONS, trade),
             tunnel,
             migration,
             reach: Reach::new(public.to_peer_id(), &config.routers, relay_client, address::are_local(&config.listen)),
@@ -166,6 +157,15 @@ impl Behaviour {
             |_| tracing::debug!(peer = %public.to_peer_id(), topic = %names.topics.of(Shard::MAIN), "protocols are set up"),
         )
     }
+}
+
+/// A request protocol that this node both asks and answers.
+fn requests<C: request_response::Codec + Clone + Send + 'static>(
+    codec: C,
+    name: C::Protocol,
+    config: request_response::Config,
+) -> request_response::Behaviour<C> {
+    request_response::Behaviour::with_codec(codec, [(name, request_response::ProtocolSupport::Full)], config)
 }
 
 /// Connections that may come to us. A quarter of all is kept for those that we choose, or strangers could cut us off

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use libp2p::{Multiaddr, PeerId, metrics::Registry};
+use libp2p::{Multiaddr, PeerId, gossipsub::TopicHash, metrics::Registry};
 use prometheus_client::encoding::text;
 use sublet_market::{
     OrderMessage, Shard, TradeRequest, TradeResponse, codec, reserved::SignedSale, sla::SignedAttestation,
@@ -15,7 +15,9 @@ use super::{
     HandleError, PublishError, RequestError, peer_id, question::Question, sync, tunnel,
     validation::OrderChecker,
 };
-use crate::{network::Network, status::P2pStatus, tunnel::Purpose, tunnel_stream::TunnelStream};
+use crate::{
+    names::Topics, network::Network, status::P2pStatus, tunnel::Purpose, tunnel_stream::TunnelStream,
+};
 
 /// The task answers in microseconds; after this long something is very wrong.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);
@@ -24,17 +26,7 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) enum Command {
     Publish {
-        shard: Shard,
-        data: Vec<u8>,
-        reply: oneshot::Sender<Result<(), PublishError>>,
-    },
-    /// A sale of ours.
-    Sale {
-        data: Vec<u8>,
-        reply: oneshot::Sender<Result<(), PublishError>>,
-    },
-    /// An attestation of ours.
-    Attest {
+        topic: TopicHash,
         data: Vec<u8>,
         reply: oneshot::Sender<Result<(), PublishError>>,
     },
@@ -76,6 +68,7 @@ pub(super) struct SwarmClient {
     pub(super) commands: mpsc::Sender<Command>,
     /// Tells the sync driver that its comparisons are outdated. Unlike a queue, it is never full.
     pub(super) outdated: Arc<Notify>,
+    pub(super) topics: Topics,
     pub(super) validator: OrderChecker,
     pub(super) request_limit: Duration,
     pub(super) registry: Registry,
@@ -84,19 +77,16 @@ pub(super) struct SwarmClient {
 #[async_trait]
 impl Network for SwarmClient {
     async fn publish(&self, message: OrderMessage) -> Result<(), PublishError> {
-        let (shard, data) = (Shard::of(&message), codec::encode_order(&message));
         self.validator.remember(&message);
-        self.call(COMMAND_LIMIT, |reply| Command::Publish { shard, data, reply }).await?
+        self.gossip(self.topics.of(Shard::of(&message)), codec::encode_order(&message)).await
     }
 
     async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError> {
-        let data = sale.to_bytes();
-        self.call(COMMAND_LIMIT, |reply| Command::Sale { data, reply }).await?
+        self.gossip(self.topics.sales.clone(), sale.to_bytes()).await
     }
 
     async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError> {
-        let data = attestation.to_bytes();
-        self.call(COMMAND_LIMIT, |reply| Command::Attest { data, reply }).await?
+        self.gossip(self.topics.attestations.clone(), attestation.to_bytes()).await
     }
 
     async fn sync_again(&self) -> Result<(), HandleError> {
@@ -110,23 +100,12 @@ impl Network for SwarmClient {
         addresses: Vec<Multiaddr>,
         request: TradeRequest,
     ) -> Result<TradeResponse, RequestError> {
-        let peer = peer_id(node)?;
         codec::encode_trade_request(&request)?;
-        // The task keeps the limit itself; this one only guards against the task.
-        self.call(self.request_limit + COMMAND_LIMIT, |reply| {
-            let question = Question::Trade { request: Box::new(request), reply };
-            Command::Request(Box::new(Request { node, peer, addresses, question }))
-        })
-        .await?
+        self.ask(node, addresses, |reply| Question::Trade { request: Box::new(request), reply }).await
     }
 
     async fn credential(&self, node: B256, hash: B256) -> Result<Vec<u8>, RequestError> {
-        let peer = peer_id(node)?;
-        self.call(self.request_limit + COMMAND_LIMIT, |reply| {
-            let question = Question::Credential { hash, reply };
-            Command::Request(Box::new(Request { node, peer, addresses: Vec::new(), question }))
-        })
-        .await?
+        self.ask(node, Vec::new(), |reply| Question::Credential { hash, reply }).await
     }
 
     async fn attestations(
@@ -135,12 +114,7 @@ impl Network for SwarmClient {
         lease: B256,
         from: u64,
     ) -> Result<Vec<SignedAttestation>, RequestError> {
-        let peer = peer_id(node)?;
-        self.call(self.request_limit + COMMAND_LIMIT, |reply| {
-            let question = Question::Attestations { lease, from, reply };
-            Command::Request(Box::new(Request { node, peer, addresses: Vec::new(), question }))
-        })
-        .await?
+        self.ask(node, Vec::new(), |reply| Question::Attestations { lease, from, reply }).await
     }
 
     async fn open(&self, purpose: Purpose, node: B256) -> Result<TunnelStream, RequestError> {
@@ -169,6 +143,23 @@ impl Network for SwarmClient {
 }
 
 impl SwarmClient {
+    async fn gossip(&self, topic: TopicHash, data: Vec<u8>) -> Result<(), PublishError> {
+        self.call(COMMAND_LIMIT, |reply| Command::Publish { topic, data, reply }).await?
+    }
+
+    async fn ask<R>(
+        &self,
+        node: B256,
+        addresses: Vec<Multiaddr>,
+        question: impl FnOnce(oneshot::Sender<Result<R, RequestError>>) -> Question,
+    ) -> Result<R, RequestError> {
+        let peer = peer_id(node)?;
+        let request =
+            |reply| Command::Request(Box::new(Request { node, peer, addresses, question: question(reply) }));
+        // The task keeps the limit itself; this one only guards against the task.
+        self.call(self.request_limit + COMMAND_LIMIT, request).await?
+    }
+
     async fn open_once(
         &self,
         purpose: Purpose,

@@ -2,7 +2,7 @@
 //! peer sends them; what is read is written again, so that a target can compare. Not part of the node's
 //! interface.
 
-use std::{io, sync::Arc, time::Instant};
+use std::{sync::Arc, time::Instant};
 
 use alloy_primitives::{Address, B256};
 use libp2p::{Multiaddr, PeerId, core::ConnectedPoint};
@@ -17,72 +17,32 @@ use super::{
     trade::TradeCodec,
     validation::{OrderChecker, Outcome},
 };
-use crate::round_trip::{request_again, response_again};
+use crate::round_trip::readers;
 
-pub use super::sync::fuzzing::{answer, conversation, converse, sync_request, sync_response};
+pub use super::{
+    round_trip::Reader,
+    sync::fuzzing::{SYNC, answer, conversation, converse},
+};
 
-/// A request of `/sublet/trade/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn trade_request(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    request_again(&mut TradeCodec::default(), wire, step)
-}
+/// The readers of requests and answers of `/sublet/trade/1`.
+pub const TRADE: [Reader; 2] = readers::<TradeCodec>();
 
-/// An answer of `/sublet/trade/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn trade_response(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    response_again(&mut TradeCodec::default(), wire, step)
-}
+/// The readers of requests and answers of `/sublet/credentials/1`.
+pub const CREDENTIALS: [Reader; 2] = readers::<CredentialCodec>();
 
-/// A request of `/sublet/credentials/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn credential_request(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    request_again(&mut CredentialCodec::default(), wire, step)
-}
+/// The readers of requests and answers of `/sublet/attestations/1`.
+pub const ATTESTATIONS: [Reader; 2] = readers::<AttestationCodec>();
 
-/// An answer of `/sublet/credentials/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn credential_response(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    response_again(&mut CredentialCodec::default(), wire, step)
-}
-
-/// A request of `/sublet/attestations/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn attestation_request(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    request_again(&mut AttestationCodec::default(), wire, step)
-}
-
-/// An answer of `/sublet/attestations/1` from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn attestation_response(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    response_again(&mut AttestationCodec::default(), wire, step)
-}
-
-/// What the first check of an order from gossip finds: its signer and digest, or the fault for which it is rejected.
-///
-/// # Errors
-/// The fault.
-pub fn gossip(domain: Domain, data: &[u8]) -> Result<(Address, B256), String> {
+/// The signer and digest of an order from gossip, unless the first check rejects it.
+pub fn gossip(domain: Domain, data: &[u8]) -> Option<(Address, B256)> {
     let validator = OrderChecker::new(domain, Arc::new(NoOrders));
     // On the topic that it belongs to, or on the one that everybody follows.
     let shard = codec::decode_order(data).map_or(Shard::MAIN, |message| Shard::of(&message));
     let first = validator.check(data, shard);
     let again = validator.check(data, shard);
     match (first, again) {
-        (Outcome::Valid(order), Outcome::Duplicate) => Ok((order.signer, order.digest)),
-        (Outcome::Invalid(fault), Outcome::Invalid(_)) => Err(fault.to_string()),
-        (Outcome::Unknown(version), Outcome::Unknown(_)) => Err(version.to_string()),
+        (Outcome::Valid(order), Outcome::Duplicate) => Some((order.signer, order.digest)),
+        (Outcome::Invalid(_), Outcome::Invalid(_)) | (Outcome::Unknown(_), Outcome::Unknown(_)) => None,
         (first, again) => unreachable!("judged {first:?}, then {again:?}"),
     }
 }

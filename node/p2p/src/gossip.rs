@@ -4,7 +4,10 @@
 
 mod judged;
 
-use std::time::{Duration, Instant};
+use std::{
+    ops::ControlFlow,
+    time::{Duration, Instant},
+};
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -122,17 +125,8 @@ impl GossipFlow {
         data: Vec<u8>,
     ) -> Blame {
         let received = Instant::now();
-        self.counters.received += 1;
-        match self.peer_limits.enter(from, received) {
-            Entry::Welcome => {}
-            Entry::Full => {
-                self.shed(swarm, &from, &id);
-                return None;
-            }
-            Entry::Flood => {
-                self.shed(swarm, &from, &id);
-                return Some((from, "more gossip than an honest node sends".to_owned()));
-            }
+        if let ControlFlow::Break(blame) = self.enter(swarm, from, &id, received) {
+            return blame;
         }
         if data.len() > MAX_ORDER_BYTES {
             tracing::debug!(%from, bytes = data.len(), "rejected an oversized order");
@@ -215,9 +209,7 @@ impl GossipFlow {
         let maker = message.maker();
         let (verdict, answer) = oneshot::channel();
         let inbound = Inbound::Order(Box::new(InboundOrder { from, message, signer, digest, verdict }));
-        // A flood of orders leaves a quarter of the queue to requests.
-        let full = self.inbound.capacity() <= self.inbound.max_capacity() / 4;
-        if full || self.verdicts.len() >= MAX_VERDICTS || self.inbound.try_send(inbound).is_err() {
+        if self.verdicts.len() >= MAX_VERDICTS || !self.offer(inbound) {
             self.validator.forget(seen);
             self.peer_limits.leave(&from);
             return self.shed(swarm, &from, &id);
@@ -233,15 +225,7 @@ impl GossipFlow {
         self.note_age(received);
         self.peer_limits.leave(&from);
         if verdict == Some(Verdict::Accept) {
-            if !self.peer_limits.may_forward(maker, Instant::now()) {
-                // It is in the book, where peers find it that compare books with us.
-                return self.shed(swarm, &from, &id);
-            }
-            self.counters.accepted += 1;
-            if !report(swarm, &id, &from, MessageAcceptance::Accept) {
-                self.counters.expired += 1;
-            }
-            return;
+            return self.forward(swarm, &from, &id, maker);
         }
         // What does not count now may count when it comes again.
         self.validator.forget(seen);
@@ -253,6 +237,41 @@ impl GossipFlow {
             _ => self.counters.unanswered += 1,
         }
         report(swarm, &id, &from, MessageAcceptance::Ignore);
+    }
+
+    /// Counts a message and takes a place in its sender's limits, or sheds it.
+    fn enter(
+        &mut self,
+        swarm: &mut Swarm<Behaviour>,
+        from: PeerId,
+        id: &MessageId,
+        now: Instant,
+    ) -> ControlFlow<Blame> {
+        self.counters.received += 1;
+        let blame = match self.peer_limits.enter(from, now) {
+            Entry::Welcome => return ControlFlow::Continue(()),
+            Entry::Full => None,
+            Entry::Flood => Some((from, "more gossip than an honest node sends".to_owned())),
+        };
+        self.shed(swarm, &from, id);
+        ControlFlow::Break(blame)
+    }
+
+    /// Hands a message to the engine if there is room. A flood of gossip leaves a quarter of the queue to requests.
+    fn offer(&self, message: Inbound) -> bool {
+        self.inbound.capacity() > self.inbound.max_capacity() / 4 && self.inbound.try_send(message).is_ok()
+    }
+
+    /// Forwards an accepted message within its signer's limit, without which a signer could have honest nodes send more than their
+    /// neighbours put up with. An order that is not forwarded is in the book, where peers find it that compare books with us.
+    fn forward(&mut self, swarm: &mut Swarm<Behaviour>, from: &PeerId, id: &MessageId, signer: Address) {
+        if !self.peer_limits.may_forward(signer, Instant::now()) {
+            return self.shed(swarm, from, id);
+        }
+        self.counters.accepted += 1;
+        if !report(swarm, id, from, MessageAcceptance::Accept) {
+            self.counters.expired += 1;
+        }
     }
 
     fn note_age(&mut self, received: Instant) -> Duration {

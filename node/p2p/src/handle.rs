@@ -156,7 +156,7 @@ impl P2p {
     /// # Errors
     /// [`RequestError::Unreachable`] when the peer is not connected: a [`request`](Self::request) finds it.
     pub async fn open_tunnel(&self, node: B256) -> Result<TunnelStream, RequestError> {
-        self.open(Purpose::Tunnel, node).await
+        self.network.open(Purpose::Tunnel, self.other(node)?).await
     }
 
     /// The same for a machine that moves. What is to be said on it is in [`sublet_market::migration`].
@@ -164,11 +164,7 @@ impl P2p {
     /// # Errors
     /// As [`open_tunnel`](Self::open_tunnel).
     pub async fn open_migration(&self, node: B256) -> Result<TunnelStream, RequestError> {
-        self.open(Purpose::Migration, node).await
-    }
-
-    async fn open(&self, purpose: Purpose, node: B256) -> Result<TunnelStream, RequestError> {
-        self.network.open(purpose, self.other(node)?).await
+        self.network.open(Purpose::Migration, self.other(node)?).await
     }
 
     /// Who is connected and what came by.

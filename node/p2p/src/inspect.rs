@@ -22,8 +22,8 @@ use super::address::{self, MAX_ADDRESSES};
 
 /// Looks at the messages of one protocol.
 pub(super) trait Inspector<B: NetworkBehaviour>: 'static {
-    /// `event` has come from `peer` over a connection between us and `seen_at`.
-    fn inspect(&mut self, peer: PeerId, seen_at: &ConnectedPoint, event: &mut THandlerOutEvent<B>);
+    /// An event has come from a peer over a connection with these endpoints.
+    fn inspect(&mut self, _peer: PeerId, _seen_at: &ConnectedPoint, _event: &mut THandlerOutEvent<B>) {}
 
     /// Whether the protocol gets an event at all.
     fn admits(&self, _peer: PeerId, _connection: ConnectionId, _event: &THandlerOutEvent<B>) -> bool {

@@ -96,20 +96,17 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    bans::Bans,
     behaviour::Behaviour,
-    bootstrap::Bootstrap,
     commands::SwarmClient,
     gossip::GossipFlow,
-    lan::Lan,
     metrics::EventMetrics,
     names::Names,
-    peer_records::OwnRecord,
-    peer_store::PeerStore,
     reach::Allowance,
     requests::Requests,
     seen::Seen,
     sync::{Books, Client, Driver, Snapshots, SyncFlow},
-    task::Task,
+    task::{Discovery, Peers, Responder, Routers, Task},
     trade::TradeCodec,
     validation::{OrderChecker, Pool, Workers},
 };
@@ -278,36 +275,27 @@ pub async fn spawn(
         names,
         commands: queue,
         gossip: GossipFlow::new(pool, validator.clone(), inbound.clone(), config.gossip_orders_per_second),
+        responder: Responder::new(&config, inbound.clone(), Arc::clone(&shown), Arc::clone(&said)),
         inbound,
         requests: Requests::new(config.request_limit),
         sync,
         peer_events: peers,
-        bootstrap: Bootstrap::new(own, &config.bootstrap, Instant::now()),
-        lan: Lan::default(),
         external: config.external.clone(),
-        discover: config.discover,
-        max_peers_per_address: config.max_peers_per_address,
-        max_incoming: usize::try_from(behaviour::max_incoming(config.max_connections)).unwrap_or(usize::MAX),
-        store: known_peers(&config),
-        store_path: config.peer_store.clone(),
-        record: OwnRecord::new(config.keypair.clone(), Instant::now()),
+        peers: Peers::new(&config),
+        discovery: Discovery::new(&config),
+        routers: Routers::new(&config, relayed, contacted),
         malformed,
-        shown: Arc::clone(&shown),
-        said: Arc::clone(&said),
-        routers: task::Routers::new(config.routers, relayed, contacted),
-        state: task::State::new(config.request_limit, config.trade_requests_per_second),
+        bans: Bans::default(),
+        banned: BanCounters::default(),
+        joined: None,
     });
     task.listen(&config.listen, LISTEN_LIMIT).await?;
+    let topics = task.names.topics.clone();
     tokio::spawn(task.run(stop.clone()));
     let outdated = Driver::new(client, peer_events, config.sync_interval).spawn(stop);
-    let swarm = SwarmClient { commands, outdated, validator, request_limit: config.request_limit, registry };
+    let swarm =
+        SwarmClient { commands, outdated, topics, validator, request_limit: config.request_limit, registry };
     Ok((P2p::over(Arc::new(swarm), &config, shown, said)?, receiver))
-}
-
-/// The peers that were found before this start.
-fn known_peers(config: &P2pConfig) -> PeerStore {
-    let stored = config.peer_store.as_deref().map(peer_store::load).unwrap_or_default();
-    PeerStore::new(stored, config.stored_peers, Instant::now())
 }
 
 /// What answers peers who compare their books with ours.

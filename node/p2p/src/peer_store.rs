@@ -9,6 +9,7 @@
 
 use std::{
     collections::HashMap,
+    io,
     path::Path,
     time::{Duration, Instant},
 };
@@ -77,21 +78,19 @@ pub(super) struct PeerStore {
 
 /// What the file holds. It is only a convenience: one that cannot be read is as good as none, and the log says so.
 pub(super) fn load(path: &Path) -> Vec<Stored> {
-    let read = || -> Result<Vec<Stored>, String> {
-        match std::fs::metadata(path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error.to_string()),
-            Ok(file) if file.len() > MAX_FILE_BYTES => {
-                return Err(format!("{} bytes are too many", file.len()));
+    let read = || -> io::Result<Vec<Stored>> {
+        match std::fs::metadata(path).map(|file| file.len()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(error),
+            Ok(bytes) if bytes > MAX_FILE_BYTES => {
+                Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("{bytes} bytes are too many")))
             }
-            Ok(_) => {}
+            Ok(_) => Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?),
         }
-        let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
-        serde_json::from_str(&text).map_err(|error| error.to_string())
     };
     read().unwrap_or_else(|error| {
         tracing::warn!(
-            path = %path.display(), error,
+            path = %path.display(), %error,
             "cannot read the file of known peers; starting a new one"
         );
         Vec::new()

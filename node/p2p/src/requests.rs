@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use libp2p::{
     Multiaddr, PeerId, Swarm,
-    kad::QueryId,
+    kad::{self, QueryId},
     request_response::{OutboundFailure, OutboundRequestId},
 };
 use sublet_market::{TradeResponse, sla::SignedAttestation};
@@ -154,23 +154,44 @@ impl Requests {
         }
     }
 
-    /// A lookup has ended; `find` gives the addresses it found for a peer.
-    pub(super) fn looked_up(
-        &mut self,
-        swarm: &mut Swarm<Behaviour>,
-        query: QueryId,
-        find: impl Fn(&PeerId) -> Vec<Multiaddr>,
-    ) {
+    /// Continues the lookups with what the routing table reports.
+    pub(super) fn on_kad(&mut self, swarm: &mut Swarm<Behaviour>, event: kad::Event) {
+        use kad::{Event::OutboundQueryProgressed, QueryResult};
+        match event {
+            OutboundQueryProgressed {
+                result: QueryResult::GetRecord(Ok(kad::GetRecordOk::FoundRecord(found))),
+                ..
+            } => {
+                // A record that its peer has not signed is ignored.
+                if let Some((peer, addresses)) = peer_records::addresses(&found.record) {
+                    self.told(&peer, addresses);
+                }
+            }
+            OutboundQueryProgressed { id, result: QueryResult::GetClosestPeers(result), step, .. }
+                if step.last =>
+            {
+                let (Ok(kad::GetClosestPeersOk { peers, .. })
+                | Err(kad::GetClosestPeersError::Timeout { peers, .. })) = result;
+                self.looked_up(swarm, id, peers);
+            }
+            kad::Event::RoutingUpdated { .. } => self.look_up(swarm, Instant::now()),
+            _ => {}
+        }
+    }
+
+    /// A lookup has ended with the peers that are closest to the one that was sought.
+    fn looked_up(&mut self, swarm: &mut Swarm<Behaviour>, query: QueryId, closest: Vec<kad::PeerInfo>) {
         let Some(index) = self.find(&Stage::LookingUp(query)) else { return };
         let pending = &mut self.pending[index];
         pending.told = false;
-        let mut addresses = find(&pending.request.peer);
+        let found = closest.into_iter().filter(|peer| peer.peer_id == pending.request.peer);
+        let mut addresses: Vec<Multiaddr> = found.flat_map(|peer| peer.addrs).collect();
         addresses.extend(pending.request.addresses.iter().cloned());
         pending.stage = send(swarm, &pending.request, addresses);
     }
 
     /// A peer that may be looked for says that it is reached at these addresses.
-    pub(super) fn told(&mut self, peer: &PeerId, addresses: Vec<Multiaddr>) {
+    fn told(&mut self, peer: &PeerId, addresses: Vec<Multiaddr>) {
         for pending in self.pending.iter_mut().filter(|pending| pending.request.peer == *peer) {
             let known = &mut pending.request.addresses;
             let new: Vec<Multiaddr> = addresses.iter().filter(|at| !known.contains(at)).cloned().collect();

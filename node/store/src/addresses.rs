@@ -7,7 +7,7 @@ use sublet_market::{
     route::{Route, RouteStatus},
 };
 
-use crate::Row;
+use crate::row;
 
 /// A public HTTP address of one of this node's machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,13 +45,7 @@ impl PublicAddress {
     }
 }
 
-impl Row for PublicAddress {
-    const TABLE: &'static str = "addresses";
-    const PAST_TABLE: &'static str = "past_addresses";
-    fn key(&self) -> Vec<u8> {
-        self.route.label.as_bytes().to_vec()
-    }
-}
+row!(PublicAddress, "addresses", |row| row.route.label.as_bytes().to_vec());
 
 /// A route that this node's ingress serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,10 +68,4 @@ pub struct HostedFunction {
     pub set: ReplicaSet,
 }
 
-impl Row for HostedRoute {
-    const TABLE: &'static str = "routes";
-    const PAST_TABLE: &'static str = "past_routes";
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
+row!(HostedRoute, "routes", |row| row.name.as_bytes().to_vec());

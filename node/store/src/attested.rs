@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 use sublet_market::sla::SignedAttestation;
 
-use super::Row;
+use super::row;
 
 /// The attestations of one slot of a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,10 +34,4 @@ impl Attested {
     }
 }
 
-impl Row for Attested {
-    const TABLE: &'static str = "attested";
-    const PAST_TABLE: &'static str = "past_attested";
-    fn key(&self) -> Vec<u8> {
-        Self::key_of(self.lease, self.slot)
-    }
-}
+row!(Attested, "attested", |row| Attested::key_of(row.lease, row.slot));

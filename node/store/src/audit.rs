@@ -9,7 +9,7 @@ use ring::digest;
 use serde::{Deserialize, Serialize};
 use sublet_chain::Grant;
 
-use super::{META, Row, Store, StoreError, decode, definition, encode};
+use super::{Row as _, Store, StoreError, decode, definition, encode, put_meta, row};
 
 /// Until which block the chain's part was read.
 const READ_KEY: &str = "audit_read_until";
@@ -95,13 +95,7 @@ pub(crate) struct AuditLine {
     line: String,
 }
 
-impl Row for AuditLine {
-    const TABLE: &'static str = "audit";
-    const PAST_TABLE: &'static str = "past_audit";
-    fn key(&self) -> Vec<u8> {
-        self.number.to_be_bytes().to_vec()
-    }
-}
+row!(AuditLine, "audit", |row| row.number.to_be_bytes().to_vec());
 
 /// What a line is known by: the SHA-256 of its bytes.
 #[must_use]
@@ -145,52 +139,40 @@ pub fn check_audit<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Vec<A
     Ok(entries)
 }
 
-impl Store {
+/// The audit log in a store. Its methods fail only when the store does.
+#[derive(Debug, Clone, Copy)]
+pub struct AuditLog<'a>(pub(crate) &'a Store);
+
+impl AuditLog<'_> {
     /// Adds to the audit log, all or nothing; with `read_until`, also up to which block the chain was read for it.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn add_to_audit(&self, notes: Vec<AuditNote>, read_until: Option<u64>) -> Result<(), StoreError> {
+    pub fn append(&self, notes: Vec<AuditNote>, read_until: Option<u64>) -> Result<(), StoreError> {
         const TABLE: &str = AuditLine::TABLE;
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            {
-                let mut table = tx.open_table(definition(TABLE))?;
-                let last =
-                    table.last()?.map(|(_, value)| decode::<AuditLine>(TABLE, value.value())).transpose()?;
-                let (mut number, mut previous) =
-                    last.map(|last| (last.number + 1, audit_digest(&last.line))).unwrap_or_default();
-                for AuditNote { at, lease, account, event } in notes {
-                    let entry = AuditEntry { number, at, lease, account, event, previous };
-                    let line = serde_json::to_string(&entry)
-                        .map_err(|source| StoreError::Record { table: TABLE, source })?;
-                    previous = audit_digest(&line);
-                    let row = AuditLine { number, line };
-                    table.insert(row.key().as_slice(), encode(TABLE, &row)?.as_slice())?;
-                    number += 1;
-                }
+        self.0.0.transact(|tx| {
+            let mut table = tx.open_table(definition(TABLE))?;
+            let last =
+                table.last()?.map(|(_, value)| decode::<AuditLine>(TABLE, value.value())).transpose()?;
+            let (first, mut previous) =
+                last.map(|last| (last.number + 1, audit_digest(&last.line))).unwrap_or_default();
+            for (number, AuditNote { at, lease, account, event }) in (first..).zip(notes) {
+                let entry = AuditEntry { number, at, lease, account, event, previous };
+                let line = serde_json::to_string(&entry)
+                    .map_err(|source| StoreError::Record { table: TABLE, source })?;
+                previous = audit_digest(&line);
+                let row = AuditLine { number, line };
+                table.insert(row.key().as_slice(), encode(TABLE, &row)?.as_slice())?;
             }
-            if let Some(block) = read_until {
-                tx.open_table(META)?.insert(READ_KEY, encode("meta", &block)?.as_slice())?;
-            }
-            Ok(tx.commit()?)
+            read_until.map_or(Ok(()), |block| put_meta(tx, READ_KEY, &block))
         })
     }
 
     /// Up to which block the chain was read for the audit log.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn audit_read_until(&self) -> Result<Option<u64>, StoreError> {
-        self.meta(READ_KEY)
+    pub fn read_until(&self) -> Result<Option<u64>, StoreError> {
+        self.0.meta(READ_KEY)
     }
 
-    /// At most `most` lines of the audit log, from the entry `first` on.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn audit_lines(&self, first: u64, most: usize) -> Result<Vec<String>, StoreError> {
-        let rows: Vec<AuditLine> = self.starting_at(&first.to_be_bytes(), most)?;
+    /// At most `limit` lines of the audit log, from the entry `first` on.
+    pub fn lines(&self, first: u64, limit: usize) -> Result<Vec<String>, StoreError> {
+        let rows: Vec<AuditLine> = self.0.range(first.to_be_bytes().as_slice().., limit)?;
         Ok(rows.into_iter().map(|row| row.line).collect())
     }
 }
@@ -208,13 +190,13 @@ mod tests {
     fn no_line_of_the_log_can_be_changed_taken_out_or_put_in() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&dir.path().join("db")).unwrap();
-        store.add_to_audit(vec![note(1), note(2)], Some(7)).unwrap();
-        store.add_to_audit(vec![note(3)], None).unwrap();
-        assert_eq!(store.audit_read_until().unwrap(), Some(7));
-        let lines = store.audit_lines(0, 9).unwrap();
+        store.audit().append(vec![note(1), note(2)], Some(7)).unwrap();
+        store.audit().append(vec![note(3)], None).unwrap();
+        assert_eq!(store.audit().read_until().unwrap(), Some(7));
+        let lines = store.audit().lines(0, 9).unwrap();
         let check = |lines: &[String]| check_audit(lines.iter().map(String::as_str)).map(|all| all.len());
         assert_eq!(check(&lines), Ok(3));
-        assert_eq!(store.audit_lines(1, 1).unwrap(), lines[1..2]);
+        assert_eq!(store.audit().lines(1, 1).unwrap(), lines[1..2]);
         let changed = lines[0].replace("log in", "look in");
         assert_eq!(check(&[changed, lines[1].clone()]), Err(AuditFault::Broken(2)));
         assert_eq!(check(&[lines[0].clone(), lines[2].clone()]), Err(AuditFault::Broken(2)));

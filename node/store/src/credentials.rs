@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
-use super::Row;
+use super::row;
 
 /// A credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,10 +17,4 @@ pub struct HeldCredential {
     pub revoked: bool,
 }
 
-impl Row for HeldCredential {
-    const TABLE: &'static str = "credentials";
-    const PAST_TABLE: &'static str = "past_credentials";
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
-    }
-}
+row!(HeldCredential, "credentials", |row| row.id.to_vec());

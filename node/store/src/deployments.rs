@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_infra::{Extras, Template, budget::Promised};
 
-use crate::{IndexKey, Row, Store, StoreError};
+use crate::{IndexKey, row};
 
 /// What was told of a deployment is kept for so many lines.
 const MOST_NOTES: usize = 100;
@@ -121,13 +121,7 @@ impl Deployment {
     }
 }
 
-impl Row for Deployment {
-    const TABLE: &'static str = "deployments";
-    const PAST_TABLE: &'static str = "past_deployments";
-    fn key(&self) -> Vec<u8> {
-        self.template.name.as_bytes().to_vec()
-    }
-}
+row!(Deployment, "deployments", |row| row.template.name.as_bytes().to_vec());
 
 /// A lease that belongs to a deployment: on disk before its bid, so that nothing is bought twice and every token counts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -155,25 +149,12 @@ pub struct DeployedMachine {
     pub cost: Option<Promised>,
 }
 
-impl Row for DeployedMachine {
-    const TABLE: &'static str = "deployed_machines";
-    const PAST_TABLE: &'static str = "past_deployed_machines";
-    fn key(&self) -> Vec<u8> {
-        self.lease.to_vec()
-    }
-    fn index_keys(&self) -> Vec<IndexKey> {
-        vec![by_deployment(&self.deployment, self.bought_at)]
-    }
+row!(DeployedMachine, "deployed_machines", |row| row.lease.to_vec(), machine_keys);
+
+fn machine_keys(machine: &DeployedMachine) -> Vec<IndexKey> {
+    vec![by_deployment(&machine.deployment, machine.bought_at)]
 }
 
-fn by_deployment(name: &str, bought_at: u64) -> IndexKey {
+pub(crate) fn by_deployment(name: &str, bought_at: u64) -> IndexKey {
     IndexKey::id(0, keccak256(name)).then(bought_at)
-}
-
-impl Store {
-    /// The archived machines of a deployment, without those of an earlier one of the same name.
-    pub fn past_machines(&self, deployment: &Deployment) -> Result<Vec<DeployedMachine>, StoreError> {
-        let name = &deployment.template.name;
-        self.lookup_past(by_deployment(name, deployment.created_at)..=by_deployment(name, u64::MAX))
-    }
 }

@@ -15,8 +15,8 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
-use redb::{Database, DatabaseError, ReadTransaction, ReadableDatabase as _, StorageError};
+use parking_lot::{Mutex, RwLock};
+use redb::{Database, DatabaseError, ReadTransaction, ReadableDatabase as _, StorageError, WriteTransaction};
 use sublet_base::wall;
 use tokio::time::Instant;
 
@@ -101,29 +101,49 @@ impl StoreFile {
         self.with(|database| Ok(database.begin_read()?))
     }
 
-    /// Changes something. For a while after a failure it is not even tried.
-    pub(super) fn write<T>(
+    /// Runs `work` in one durable transaction.
+    pub(super) fn transact(
         &self,
-        work: impl FnOnce(&Database) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
-        if let Some((at, why)) = &*self.failed()
+        work: impl FnOnce(&WriteTransaction) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        self.transact_if(|tx| work(tx).map(Some)).map(drop)
+    }
+
+    /// The same for work that may find nothing to change: after `None` the transaction is dropped, which saves a sync.
+    pub(super) fn transact_if<T>(
+        &self,
+        work: impl FnOnce(&WriteTransaction) -> Result<Option<T>, StoreError>,
+    ) -> Result<Option<T>, StoreError> {
+        self.write(|database| {
+            let tx = database.begin_write()?;
+            let done = work(&tx)?;
+            if done.is_some() {
+                tx.commit()?;
+            }
+            Ok(done)
+        })
+    }
+
+    /// Changes something. For a while after a failure it is not even tried.
+    fn write<T>(&self, work: impl FnOnce(&Database) -> Result<T, StoreError>) -> Result<T, StoreError> {
+        if let Some((at, why)) = &*self.failed.lock()
             && at.elapsed() < PAUSE
         {
             return Err(StoreError::Failing(why.clone()));
         }
         let _suspended = self.snapshot.suspend();
         let done = self.with(work)?;
-        if self.failed().take().is_some() {
+        if self.failed.lock().take().is_some() {
             tracing::info!("the store can be written again");
         }
         Ok(done)
     }
 
     fn with<T>(&self, work: impl FnOnce(&Database) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        if self.database().is_none() {
+        if self.database.read().is_none() {
             self.reopen().map_err(|error| self.give_up(error))?;
         }
-        let database = self.database();
+        let database = self.database.read();
         let done = match &*database {
             Some(database) => catch_unwind(AssertUnwindSafe(|| work(database))).unwrap_or_else(|panic| {
                 self.is_suspect.store(true, Ordering::Relaxed);
@@ -141,7 +161,7 @@ impl StoreFile {
         self.is_suspect.store(true, Ordering::Relaxed);
         let StoreError::Database(inner) = &error else { return error };
         match **inner {
-            redb::Error::Io(_) => *self.failed() = Some((Instant::now(), error.to_string())),
+            redb::Error::Io(_) => *self.failed.lock() = Some((Instant::now(), error.to_string())),
             redb::Error::PreviousIo => {}
             _ => return error,
         }
@@ -152,7 +172,7 @@ impl StoreFile {
 
     /// Why nothing can be written, until something could be again.
     pub(super) fn failing(&self) -> Option<String> {
-        self.failed().as_ref().map(|(_, why)| why.clone())
+        self.failed.lock().as_ref().map(|(_, why)| why.clone())
     }
 
     fn why(&self) -> String {
@@ -170,14 +190,6 @@ impl StoreFile {
             *database = Some(guarded(&self.path, || (self.opener)(&self.path))?);
         }
         Ok(())
-    }
-
-    fn database(&self) -> RwLockReadGuard<'_, Option<Database>> {
-        self.database.read()
-    }
-
-    fn failed(&self) -> MutexGuard<'_, Option<(Instant, String)>> {
-        self.failed.lock()
     }
 }
 
@@ -298,11 +310,11 @@ mod tests {
         let read = || file.read(|snapshot| Ok(snapshot.open(TABLE)?.unwrap().get(7)?.is_some())).unwrap();
         assert!(read(), "the file is opened anew");
         // However long the opening took.
-        file.failed().as_mut().unwrap().0 = Instant::now();
+        file.failed.lock().as_mut().unwrap().0 = Instant::now();
         let refused = file.write(|_| -> Result<(), _> { unreachable!("too soon") }).unwrap_err();
         assert!(refused.to_string().contains("No space left"), "{refused}");
-        *file.failed() = Some((Instant::now() - PAUSE, "long ago".into()));
+        *file.failed.lock() = Some((Instant::now() - PAUSE, "long ago".into()));
         file.write(|database| Ok(database.begin_write()?.commit()?)).unwrap();
-        assert!(file.failed().is_none());
+        assert!(file.failed.lock().is_none());
     }
 }

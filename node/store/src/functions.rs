@@ -4,7 +4,7 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use sublet_market::function::Invocations;
 
-use crate::{Row, Store, StoreError};
+use crate::row;
 
 /// A web server that runs on as many machines as its requests need.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,27 +80,5 @@ pub enum ReplicaPhase {
     Draining(u64),
 }
 
-impl Store {
-    /// The requests that a lease's machine has served for a function.
-    pub fn invocations(&self, lease: B256) -> Result<Invocations, StoreError> {
-        Ok(self.find::<FunctionReplica>(lease.as_slice())?.unwrap_or_default().invocations)
-    }
-}
-
-impl Row for Function {
-    const TABLE: &'static str = "functions";
-    const PAST_TABLE: &'static str = "past_functions";
-
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
-
-impl Row for FunctionReplica {
-    const TABLE: &'static str = "function_replicas";
-    const PAST_TABLE: &'static str = "past_function_replicas";
-
-    fn key(&self) -> Vec<u8> {
-        self.lease.to_vec()
-    }
-}
+row!(Function, "functions", |row| row.name.as_bytes().to_vec());
+row!(FunctionReplica, "function_replicas", |row| row.lease.to_vec());

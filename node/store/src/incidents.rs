@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Row, Store, StoreError};
+use super::{Row as _, Store, StoreError, row};
 
 /// Something that happened without the owner's order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,44 +26,33 @@ impl Incident {
     }
 }
 
-impl Row for Incident {
-    const TABLE: &'static str = "incidents";
-    const PAST_TABLE: &'static str = "past_incidents";
-    fn key(&self) -> Vec<u8> {
-        Self::key_of(&self.kind, &self.subject)
-    }
-}
+row!(Incident, "incidents", |row| Incident::key_of(&row.kind, &row.subject));
 
-impl Store {
+/// The incidents in a store. Its methods fail only when the store does.
+#[derive(Debug, Clone, Copy)]
+pub struct Incidents<'a>(pub(crate) &'a Store);
+
+impl Incidents<'_> {
     /// Records an incident, unless it is recorded or was acknowledged: the step that reports it may be repeated.
-    ///
-    /// # Errors
-    /// The store cannot be read or written.
     pub fn raise(&self, incident: &Incident) -> Result<(), StoreError> {
-        if self.find::<Incident>(&incident.key())?.is_none() {
-            self.put(incident)?;
+        if self.0.find::<Incident>(&incident.key())?.is_none() {
+            self.0.put(incident)?;
         }
         Ok(())
     }
 
     /// Forgets an incident that no longer holds, acknowledged or not, so that it can be raised again.
-    ///
-    /// # Errors
-    /// The store cannot be read or written.
     pub fn retract(&self, kind: &str, subject: &str) -> Result<(), StoreError> {
         let key = Incident::key_of(kind, subject);
-        self.restore::<Incident>(&key, |_| {})?;
-        self.remove::<Incident>(&key)
+        self.0.restore::<Incident>(&key, |_| {})?;
+        self.0.remove::<Incident>(&key)
     }
 
     /// Closes the open incidents of one subject, or all of them, and returns them.
-    ///
-    /// # Errors
-    /// The store cannot be read or written.
     pub fn acknowledge(&self, subject: Option<&str>) -> Result<Vec<Incident>, StoreError> {
-        let mut open = self.all::<Incident>()?;
+        let mut open = self.0.all::<Incident>()?;
         open.retain(|incident| subject.is_none_or(|subject| subject == incident.subject));
-        open.iter().try_for_each(|incident| self.archive::<Incident>(&incident.key()))?;
+        open.iter().try_for_each(|incident| self.0.archive::<Incident>(&incident.key()))?;
         Ok(open)
     }
 }
@@ -84,11 +73,11 @@ mod tests {
             remedy: String::new(),
         };
         for subject in ["a", "a", "b"] {
-            store.raise(&about(subject)).unwrap();
+            store.incidents().raise(&about(subject)).unwrap();
         }
-        assert_eq!(store.acknowledge(Some("a")).unwrap(), [about("a")]);
-        store.raise(&about("a")).unwrap();
-        assert_eq!(store.acknowledge(None).unwrap(), [about("b")]);
+        assert_eq!(store.incidents().acknowledge(Some("a")).unwrap(), [about("a")]);
+        store.incidents().raise(&about("a")).unwrap();
+        assert_eq!(store.incidents().acknowledge(None).unwrap(), [about("b")]);
         assert_eq!(store.all::<Incident>().unwrap(), []);
     }
 }

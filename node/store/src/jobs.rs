@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use sublet_infra::BidPolicy;
 use sublet_market::{MachineSpec, TradeTerms, text_number};
 
-use crate::{Row, Store, StoreError, definition, encode};
+use crate::{Row as _, Store, StoreError, definition, encode, put_open, row, take};
 
 /// A job. It is archived while it neither runs nor is paused.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -251,80 +251,58 @@ pub struct JobMachine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineCost(#[serde(with = "text_number")] pub u128);
 
-impl Row for Job {
-    const TABLE: &'static str = "jobs";
-    const PAST_TABLE: &'static str = "past_jobs";
-
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
+row!(Job, "jobs", |row| row.name.as_bytes().to_vec());
 
 fn task_key(job: u64, number: u32) -> Vec<u8> {
     [&job.to_be_bytes()[..], &number.to_be_bytes()].concat()
 }
 
-impl Row for JobTask {
-    const TABLE: &'static str = "job_tasks";
-    const PAST_TABLE: &'static str = "past_job_tasks";
+row!(JobTask, "job_tasks", |row| task_key(row.job, row.number));
+row!(JobMachine, "job_machines", |row| row.lease.to_vec());
 
-    fn key(&self) -> Vec<u8> {
-        task_key(self.job, self.number)
-    }
-}
+/// The tables of jobs, which change together. Its methods fail only when the store does.
+#[derive(Debug, Clone, Copy)]
+pub struct JobTables<'a>(pub(crate) &'a Store);
 
-impl Row for JobMachine {
-    const TABLE: &'static str = "job_machines";
-    const PAST_TABLE: &'static str = "past_job_machines";
-
-    fn key(&self) -> Vec<u8> {
-        self.lease.to_vec()
-    }
-}
-
-impl Store {
+impl JobTables<'_> {
     /// In one transaction, writes a job as open with some of its tasks and machines. A machine with a cost is archived.
-    pub fn put_job(&self, job: &Job, tasks: &[&JobTask], machines: &[JobMachine]) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            tx.open_table(definition(Job::PAST_TABLE))?.remove(job.name.as_bytes())?;
-            tx.open_table(definition(Job::TABLE))?.insert(job.name.as_bytes(), &*encode(Job::TABLE, job)?)?;
+    pub fn put(&self, job: &Job, tasks: &[&JobTask], machines: &[JobMachine]) -> Result<(), StoreError> {
+        self.0.0.transact(|tx| {
+            take(tx, Job::PAST_TABLE, &job.key())?;
+            put_open(tx, &job.key(), job)?;
             let mut table = tx.open_table(definition(JobTask::TABLE))?;
             for task in tasks {
                 table.insert(&*task.key(), &*encode(JobTask::TABLE, task)?)?;
             }
-            drop(table);
             for machine in machines {
-                let (open, past, key) = (JobMachine::TABLE, JobMachine::PAST_TABLE, machine.lease.as_slice());
-                let (from, to) = if machine.cost.is_some() { (open, past) } else { (past, open) };
-                tx.open_table(definition(from))?.remove(key)?;
+                let key = machine.lease.as_slice();
+                let (from, to) = match machine.cost {
+                    Some(_) => (JobMachine::TABLE, JobMachine::PAST_TABLE),
+                    None => (JobMachine::PAST_TABLE, JobMachine::TABLE),
+                };
+                take(tx, from, key)?;
                 tx.open_table(definition(to))?.insert(key, &*encode(to, machine)?)?;
             }
-            Ok(tx.commit()?)
+            Ok(())
         })
     }
 
     /// At most `count` tasks of a job, from the number `first` on.
-    pub fn job_tasks(&self, job: &Job, first: u32, count: u32) -> Result<Vec<JobTask>, StoreError> {
-        self.starting_at(
-            &task_key(job.id, first),
-            job.progress.tasks.saturating_sub(first).min(count) as usize,
-        )
+    pub fn tasks(&self, job: &Job, first: u32, count: u32) -> Result<Vec<JobTask>, StoreError> {
+        let count = job.progress.tasks.saturating_sub(first).min(count);
+        self.0.range(task_key(job.id, first).as_slice().., count as usize)
     }
 
     /// Removes a job with its tasks.
-    pub fn remove_job(&self, job: &Job) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            for table in [Job::TABLE, Job::PAST_TABLE] {
-                tx.open_table(definition(table))?.remove(job.name.as_bytes())?;
-            }
+    pub fn remove(&self, job: &Job) -> Result<(), StoreError> {
+        self.0.0.transact(|tx| {
+            take(tx, Job::TABLE, &job.key())?;
+            take(tx, Job::PAST_TABLE, &job.key())?;
             let mut table = tx.open_table(definition(JobTask::TABLE))?;
             for number in 0..job.progress.tasks {
                 table.remove(&*task_key(job.id, number))?;
             }
-            drop(table);
-            Ok(tx.commit()?)
+            Ok(())
         })
     }
 }

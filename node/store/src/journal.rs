@@ -4,18 +4,12 @@ use std::path::PathBuf;
 
 use sublet_chain::{Flight, Journal, Losses};
 
-use crate::{Row, Store};
+use crate::{Row as _, Store, row};
 
 /// The key of the losses on transactions for others.
 const LOSSES: &str = "relay_losses";
 
-impl Row for Flight {
-    const TABLE: &'static str = "flights";
-    const PAST_TABLE: &'static str = "past_flights";
-    fn key(&self) -> Vec<u8> {
-        [self.from.as_slice(), &self.nonce.to_be_bytes()].concat()
-    }
-}
+row!(Flight, "flights", |row| [row.from.as_slice(), &row.nonce.to_be_bytes()].concat());
 
 impl Journal for Store {
     fn flights(&self) -> Result<Vec<Flight>, String> {

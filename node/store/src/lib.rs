@@ -18,7 +18,6 @@ mod attested;
 mod audit;
 mod copy;
 mod credentials;
-mod cursor;
 mod decoded;
 mod deployments;
 mod downtimes;
@@ -47,26 +46,26 @@ mod verified;
 mod volumes;
 mod workloads;
 
-use std::{path::Path, sync::Arc};
+use std::{ops::RangeBounds, path::Path, sync::Arc};
 
 use alloy_primitives::B256;
 use redb::{ReadableTable as _, TableDefinition, WriteTransaction};
 use serde::{Serialize, de::DeserializeOwned};
+use sublet_chain::Cursor;
 
 pub use self::addresses::{HostedFunction, HostedRoute, PublicAddress};
 pub use self::attested::Attested;
-pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditNote, audit_digest, check_audit};
+pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditLog, AuditNote, audit_digest, check_audit};
 pub use self::credentials::HeldCredential;
 pub use self::deployments::{DeployedMachine, Deployment, Loss, Note, TimeLimit, Wanted};
 pub use self::downtimes::Downtimes;
 pub use self::error::StoreError;
 use self::file::StoreFile;
 pub use self::functions::{Function, FunctionReplica, FunctionSettings, ReplicaPhase};
-pub use self::incidents::Incident;
+pub use self::incidents::{Incident, Incidents};
 pub use self::index::IndexKey;
-use self::index::open;
 pub use self::jobs::{
-    Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobShare, JobTask, MachineCost,
+    Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobShare, JobTables, JobTask, MachineCost,
     ProviderFault, TaskInput, TaskRun, TaskState,
 };
 pub use self::journal::ClosedStore;
@@ -80,8 +79,8 @@ pub use self::reason::DeclineReason;
 pub use self::reclaims::Reclaimable;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
-pub use self::uptime::WeightedTime;
-pub use self::usage::{UsageAnchor, UsageLog};
+pub use self::uptime::{UptimeHistory, WeightedTime};
+pub use self::usage::{UsageAnchor, UsageLog, UsageTables};
 pub use self::volumes::{
     StoragePlan, TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeCopy, VolumeHolder, VolumePolicy,
     VolumeStorage, VolumeTarget,
@@ -96,6 +95,7 @@ const VERSION_KEY: &str = "schema_version";
 const WRITER_KEY: &str = "written_by";
 const INDEX_KEY: &str = "index_version";
 const INDEX_VERSION: u64 = 3;
+const CURSOR_KEY: &str = "watcher_cursor";
 const MARKET_KEY: &str = "market_domain";
 /// This release.
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));
@@ -123,7 +123,29 @@ pub trait Row: Serialize + DeserializeOwned + Clone + Send + 'static {
     const OPEN_KEYS: Option<KeysOf<Self>> = None;
 }
 
+/// Implements [`Row`] from the name of a table and a record's key. Functions for [`Row::index_keys`] and [`Row::OPEN_KEYS`] may
+/// follow, in this order.
+macro_rules! row {
+    ($kind:ty, $table:literal, |$record:ident| $key:expr $(, $index_keys:path $(, $open_keys:path)?)?) => {
+        impl $crate::Row for $kind {
+            const TABLE: &'static str = $table;
+            const PAST_TABLE: &'static str = concat!("past_", $table);
+            fn key(&self) -> Vec<u8> {
+                let $record = self;
+                $key
+            }
+            $(fn index_keys(&self) -> Vec<$crate::IndexKey> {
+                $index_keys(self)
+            }
+            $(const OPEN_KEYS: Option<$crate::KeysOf<Self>> = Some($open_keys);)?)?
+        }
+    };
+}
+use row;
+
 /// The node's durable memory; clones share it.
+///
+/// It reads and writes any [`Row`]. Subjects whose tables have rules of their own have a type each, such as [`AuditLog`].
 #[derive(Clone)]
 pub struct Store(Arc<StoreFile>);
 
@@ -168,16 +190,14 @@ impl Store {
 
     /// Also marks the store as this release's, in the same transaction.
     fn rebuild_indexes(&self) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            open::rebuild::<Purchase>(&tx)?;
-            index::rebuild::<Purchase>(&tx)?;
-            index::rebuild::<ChainLease>(&tx)?;
-            index::rebuild::<DeployedMachine>(&tx)?;
-            index::rebuild::<UsageLog>(&tx)?;
-            tx.open_table(META)?.insert(INDEX_KEY, encode("meta", &INDEX_VERSION)?.as_slice())?;
-            tx.open_table(META)?.insert(WRITER_KEY, encode("meta", &WRITER)?.as_slice())?;
-            Ok(tx.commit()?)
+        self.0.transact(|tx| {
+            index::rebuild(tx, Purchase::TABLE, index::stored_open_keys::<Purchase>)?;
+            index::rebuild(tx, Purchase::PAST_TABLE, index::past_keys::<Purchase>)?;
+            index::rebuild(tx, ChainLease::PAST_TABLE, index::past_keys::<ChainLease>)?;
+            index::rebuild(tx, DeployedMachine::PAST_TABLE, index::past_keys::<DeployedMachine>)?;
+            index::rebuild(tx, UsageLog::PAST_TABLE, index::past_keys::<UsageLog>)?;
+            put_meta(tx, INDEX_KEY, &INDEX_VERSION)?;
+            put_meta(tx, WRITER_KEY, &WRITER)
         })
     }
 
@@ -204,31 +224,57 @@ impl Store {
         }
     }
 
+    /// The audit log.
+    pub fn audit(&self) -> AuditLog<'_> {
+        AuditLog(self)
+    }
+
+    /// What the node has ended or lost by itself.
+    pub fn incidents(&self) -> Incidents<'_> {
+        Incidents(self)
+    }
+
+    /// Jobs with their tasks and machines.
+    pub fn jobs(&self) -> JobTables<'_> {
+        JobTables(self)
+    }
+
+    /// The attested uptime of providers.
+    pub fn uptime(&self) -> UptimeHistory<'_> {
+        UptimeHistory(self)
+    }
+
+    /// Usage records with their logs and anchors.
+    pub fn usage(&self) -> UsageTables<'_> {
+        UsageTables(self)
+    }
+
+    /// Where the chain's watcher continues; `None` before its first batch.
+    pub fn cursor(&self) -> Result<Option<Cursor>, StoreError> {
+        self.meta(CURSOR_KEY)
+    }
+
+    /// Writes the cursor behind a batch that has been applied, durably.
+    pub fn put_cursor(&self, cursor: &Cursor) -> Result<(), StoreError> {
+        self.put_meta(CURSOR_KEY, cursor)
+    }
+
     /// Writes a record, durably, in place of the one with the same key.
     pub fn put<R: Row>(&self, record: &R) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            put_open(&tx, &record.key(), record)?;
-            Ok(tx.commit()?)
-        })
+        self.0.transact(|tx| put_open(tx, &record.key(), record))
     }
 
     /// Changes a record in one transaction: nobody else's change to it is lost. `None` when it is not there.
     pub fn update<R: Row>(&self, key: &[u8], change: impl FnOnce(&mut R)) -> Result<Option<R>, StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            let changed = {
-                let mut table = tx.open_table(definition(R::TABLE))?;
-                let found = table.get(key)?.map(|value| decode::<R>(R::TABLE, value.value())).transpose()?;
-                let Some(mut record) = found else { return Ok(None) };
-                let before = open::keys_of(&record);
-                change(&mut record);
-                table.insert(key, encode(R::TABLE, &record)?.as_slice())?;
-                open::replace::<R>(&tx, key, &before, &open::keys_of(&record))?;
-                record
-            };
-            tx.commit()?;
-            Ok(Some(changed))
+        self.0.transact_if(|tx| {
+            let mut table = tx.open_table(definition(R::TABLE))?;
+            let found = table.get(key)?.map(|value| decode::<R>(R::TABLE, value.value())).transpose()?;
+            let Some(mut record) = found else { return Ok(None) };
+            let before = index::open_keys(&record);
+            change(&mut record);
+            table.insert(key, encode(R::TABLE, &record)?.as_slice())?;
+            index::replace(tx, R::TABLE, key, &before, &index::open_keys(&record))?;
+            Ok(Some(record))
         })
     }
 
@@ -240,43 +286,28 @@ impl Store {
     /// Moves a record that is over to the past, in one transaction: passes do not read it any more, people can.
     pub fn archive<R: Row>(&self, key: &[u8]) -> Result<(), StoreError> {
         self.0.decoded.forget(R::TABLE, key);
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            {
-                let mut table = tx.open_table(definition(R::TABLE))?;
-                let Some(found) = table.remove(key)?.map(|value| value.value().to_vec()) else {
-                    return Ok(());
-                };
-                if let Some(replaced) =
-                    tx.open_table(definition(R::PAST_TABLE))?.insert(key, found.as_slice())?
-                {
-                    index::remove::<R>(&tx, key, replaced.value())?;
-                }
-                index::add::<R>(&tx, key, &found)?;
-                open::replace::<R>(&tx, key, &open::keys_of_stored::<R>(&found), &[])?;
+        let moved = self.0.transact_if(|tx| {
+            let Some(found) = take(tx, R::TABLE, key)? else { return Ok(None) };
+            if let Some(replaced) = tx.open_table(definition(R::PAST_TABLE))?.insert(key, found.as_slice())? {
+                index::replace(tx, R::PAST_TABLE, key, &index::past_keys::<R>(replaced.value()), &[])?;
             }
-            Ok(tx.commit()?)
-        })
+            index::replace(tx, R::PAST_TABLE, key, &[], &index::past_keys::<R>(&found))?;
+            index::replace(tx, R::TABLE, key, &index::stored_open_keys::<R>(&found), &[]).map(Some)
+        });
+        moved.map(drop)
     }
 
     /// Moves a record back from the past, in one transaction, and changes it: what it told of has not
     /// happened after all. Says whether it was there.
     pub fn restore<R: Row>(&self, key: &[u8], change: impl FnOnce(&mut R)) -> Result<bool, StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            {
-                let mut past = tx.open_table(definition(R::PAST_TABLE))?;
-                let Some(found) = past.remove(key)?.map(|value| value.value().to_vec()) else {
-                    return Ok(false);
-                };
-                let mut record = decode::<R>(R::PAST_TABLE, &found)?;
-                index::remove::<R>(&tx, key, &found)?;
-                change(&mut record);
-                put_open(&tx, key, &record)?;
-            }
-            tx.commit()?;
-            Ok(true)
-        })
+        let moved = self.0.transact_if(|tx| {
+            let Some(found) = take(tx, R::PAST_TABLE, key)? else { return Ok(None) };
+            let mut record = decode::<R>(R::PAST_TABLE, &found)?;
+            index::replace(tx, R::PAST_TABLE, key, &record.index_keys(), &[])?;
+            change(&mut record);
+            put_open(tx, key, &record).map(Some)
+        })?;
+        Ok(moved.is_some())
     }
 
     /// The record with this key, be it open or past.
@@ -308,14 +339,9 @@ impl Store {
     /// Removes a record; no error when it is not there.
     pub fn remove<R: Row>(&self, key: &[u8]) -> Result<(), StoreError> {
         self.0.decoded.forget(R::TABLE, key);
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            let before = tx
-                .open_table(definition(R::TABLE))?
-                .remove(key)?
-                .map(|old| open::keys_of_stored::<R>(old.value()));
-            open::replace::<R>(&tx, key, &before.unwrap_or_default(), &[])?;
-            Ok(tx.commit()?)
+        self.0.transact(|tx| {
+            let before = take(tx, R::TABLE, key)?.map(|old| index::stored_open_keys::<R>(&old));
+            index::replace(tx, R::TABLE, key, &before.unwrap_or_default(), &[])
         })
     }
 
@@ -329,21 +355,12 @@ impl Store {
 
     /// Writes a single value, durably.
     pub fn put_meta<V: Serialize>(&self, key: &str, value: &V) -> Result<(), StoreError> {
-        let bytes = encode("meta", value)?;
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            tx.open_table(META)?.insert(key, bytes.as_slice())?;
-            Ok(tx.commit()?)
-        })
+        self.0.transact(|tx| put_meta(tx, key, value))
     }
 
     /// Removes a single value, durably, if it is there.
     pub fn remove_meta(&self, key: &str) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            tx.open_table(META)?.remove(key)?;
-            Ok(tx.commit()?)
-        })
+        self.0.transact(|tx| Ok(tx.open_table(META)?.remove(key).map(drop)?))
     }
 
     fn decode_row<R: Row>(
@@ -397,48 +414,16 @@ impl Store {
         })
     }
 
-    /// The open records whose keys begin with `prefix`, in the order of their keys.
-    fn starting_with<R: Row>(&self, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
+    /// At most `limit` open records whose keys are in a range, in the order of their keys.
+    fn range<'a, R: Row>(
+        &self,
+        keys: impl RangeBounds<&'a [u8]> + 'a,
+        limit: usize,
+    ) -> Result<Vec<R>, StoreError> {
         self.0.read(|snapshot| {
             let Some(table) = snapshot.table(R::TABLE)? else { return Ok(Vec::new()) };
-            let mut records = Vec::new();
-            for row in table.range::<&[u8]>(prefix..)? {
-                let (key, value) = row?;
-                if !key.value().starts_with(prefix) {
-                    break;
-                }
-                records.push(decode(R::TABLE, value.value())?);
-            }
-            Ok(records)
-        })
-    }
-
-    /// At most `most` open records from a key on, in the order of their keys.
-    fn starting_at<R: Row>(&self, first: &[u8], most: usize) -> Result<Vec<R>, StoreError> {
-        self.0.read(|snapshot| {
-            let Some(table) = snapshot.table(R::TABLE)? else { return Ok(Vec::new()) };
-            let rows = table.range::<&[u8]>(first..)?.take(most);
+            let rows = table.range::<&[u8]>(keys)?.take(limit);
             rows.map(|row| decode(R::TABLE, row?.1.value())).collect()
-        })
-    }
-
-    /// Removes the open records whose keys are between the two, the second not included.
-    fn remove_between<R: Row>(&self, first: &[u8], end: &[u8]) -> Result<(), StoreError> {
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            tx.open_table(definition(R::TABLE))?.retain_in::<&[u8], _>(first..end, |_, _| false)?;
-            Ok(tx.commit()?)
-        })
-    }
-
-    /// Writes as a release without indexes does.
-    #[cfg(test)]
-    fn insert<V: Serialize>(&self, table: &'static str, key: &[u8], value: &V) -> Result<(), StoreError> {
-        let bytes = encode(table, value)?;
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            tx.open_table(definition(table))?.insert(key, bytes.as_slice())?;
-            Ok(tx.commit()?)
         })
     }
 }
@@ -447,8 +432,18 @@ impl Store {
 fn put_open<R: Row>(tx: &WriteTransaction, key: &[u8], record: &R) -> Result<(), StoreError> {
     let mut table = tx.open_table(definition(R::TABLE))?;
     let replaced = table.insert(key, encode(R::TABLE, record)?.as_slice())?;
-    let before = replaced.map(|old| open::keys_of_stored::<R>(old.value())).unwrap_or_default();
-    open::replace::<R>(tx, key, &before, &open::keys_of(record))
+    let before = replaced.map(|old| index::stored_open_keys::<R>(old.value())).unwrap_or_default();
+    index::replace(tx, R::TABLE, key, &before, &index::open_keys(record))
+}
+
+/// Removes a row, and returns its value. Its index entries stay.
+fn take(tx: &WriteTransaction, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    Ok(tx.open_table(definition(table))?.remove(key)?.map(|value| value.value().to_vec()))
+}
+
+fn put_meta<V: Serialize>(tx: &WriteTransaction, key: &str, value: &V) -> Result<(), StoreError> {
+    tx.open_table(META)?.insert(key, encode("meta", value)?.as_slice())?;
+    Ok(())
 }
 
 fn definition(name: &str) -> TableDefinition<'_, &'static [u8], &'static [u8]> {

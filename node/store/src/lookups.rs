@@ -2,9 +2,12 @@
 
 use alloy_primitives::{B256, keccak256};
 use sublet_base::phase::BuyerPhase;
-use sublet_market::LeaseState;
+use sublet_market::{LeaseState, function::Invocations};
 
-use crate::{ChainLease, IndexKey, KeysOf, Purchase, Row, Store, StoreError};
+use crate::{
+    ChainLease, DeployedMachine, Deployment, FunctionReplica, IndexKey, Purchase, Store, StoreError,
+    deployments::by_deployment, row,
+};
 
 const BY_PREDECESSOR: u8 = 0;
 const BY_DISK_RETENTION: u8 = 1;
@@ -16,20 +19,14 @@ const RENEWABLE: u8 = 5;
 /// The label that names the API token whose budget pays for a lease.
 pub const TOKEN_LABEL: &str = "token";
 
-impl Row for Purchase {
-    const TABLE: &'static str = "purchases";
-    const PAST_TABLE: &'static str = "past_purchases";
-    const OPEN_KEYS: Option<KeysOf<Self>> = Some(open_keys);
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
-    }
-    fn index_keys(&self) -> Vec<IndexKey> {
-        let predecessors = [self.continues, self.manifest.migrate_from, self.manifest.disk_of];
-        let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
-        keys.chain(self.disk_retention().map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
-            .chain(self.policy.labels.get(TOKEN_LABEL).map(|token| IndexKey::id(BY_TOKEN, keccak256(token))))
-            .collect()
-    }
+row!(Purchase, "purchases", |row| row.id.to_vec(), purchase_keys, open_keys);
+
+fn purchase_keys(purchase: &Purchase) -> Vec<IndexKey> {
+    let predecessors = [purchase.continues, purchase.manifest.migrate_from, purchase.manifest.disk_of];
+    let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
+    keys.chain(purchase.disk_retention().map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
+        .chain(purchase.policy.labels.get(TOKEN_LABEL).map(|token| IndexKey::id(BY_TOKEN, keccak256(token))))
+        .collect()
 }
 
 /// A pool has up to a thousand purchases. Its bids and top-ups must not each read them all.
@@ -49,54 +46,46 @@ fn open_keys(purchase: &Purchase) -> Vec<IndexKey> {
 const BY_LAST_BLOCK: u8 = 0;
 const BY_LAST_TIME: u8 = 1;
 
-impl Row for ChainLease {
-    const TABLE: &'static str = "leases";
-    const PAST_TABLE: &'static str = "past_leases";
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
-    }
-    fn index_keys(&self) -> Vec<IndexKey> {
-        let block = self.events.iter().map(|logged| logged.block).max().unwrap_or(0);
-        // An endpoint may dispute the end.
-        let runs = matches!(self.view.state, LeaseState::Opened | LeaseState::Active);
-        let end = self.end.as_ref().filter(|_| !runs).map_or(u64::MAX, |end| end.at);
-        let time = self.events.iter().map(|logged| logged.timestamp).fold(end, u64::max);
-        vec![IndexKey::number(BY_LAST_BLOCK, block), IndexKey::number(BY_LAST_TIME, time)]
-    }
+row!(ChainLease, "leases", |row| row.id.to_vec(), lease_keys);
+
+fn lease_keys(lease: &ChainLease) -> Vec<IndexKey> {
+    let block = lease.events.iter().map(|logged| logged.block).max().unwrap_or(0);
+    // An endpoint may dispute the end.
+    let runs = matches!(lease.view.state, LeaseState::Opened | LeaseState::Active);
+    let end = lease.end.as_ref().filter(|_| !runs).map_or(u64::MAX, |end| end.at);
+    let time = lease.events.iter().map(|logged| logged.timestamp).fold(end, u64::max);
+    vec![IndexKey::number(BY_LAST_BLOCK, block), IndexKey::number(BY_LAST_TIME, time)]
 }
 
 impl Store {
     /// The open purchases whose machines have this name, without those that are sold on.
     pub fn purchases_called(&self, name: &str) -> Result<Vec<Purchase>, StoreError> {
-        self.lookup_open(IndexKey::id(BY_NAME, keccak256(name)))
+        self.lookup_open(IndexKey::id(BY_NAME, keccak256(name)).only())
     }
 
     /// The open purchases whose budgets may not be locked on chain yet. A pool's confirmed leases count as locked.
     pub fn reserving_purchases(&self) -> Result<Vec<Purchase>, StoreError> {
-        self.lookup_open(IndexKey::number(RESERVING, 0))
+        self.lookup_open(IndexKey::number(RESERVING, 0).only())
     }
 
     /// The purchases that are not archived, without those of a job that has granted them no top-up.
     pub fn renewable_purchases(&self) -> Result<Vec<Purchase>, StoreError> {
-        self.lookup_open(IndexKey::number(RENEWABLE, 0))
+        self.lookup_open(IndexKey::number(RENEWABLE, 0).only())
     }
 
     /// The purchases, open or past, with this value of [`TOKEN_LABEL`].
     pub fn purchases_of_token(&self, token: &str) -> Result<Vec<Purchase>, StoreError> {
-        let key = IndexKey::id(BY_TOKEN, keccak256(token));
-        self.lookup(key.clone()..=key)
+        self.lookup(IndexKey::id(BY_TOKEN, keccak256(token)).only())
     }
 
     /// The purchases, open or past, that replace a lease, migrate its machine or take over its disk.
     pub fn successors(&self, lease: B256) -> Result<Vec<Purchase>, StoreError> {
-        let key = IndexKey::id(BY_PREDECESSOR, lease);
-        self.lookup(key.clone()..=key)
+        self.lookup(IndexKey::id(BY_PREDECESSOR, lease).only())
     }
 
     /// The archived ones among [`Self::successors`], for a caller that asks about many leases and has read the open purchases.
     pub fn past_successors(&self, lease: B256) -> Result<Vec<Purchase>, StoreError> {
-        let key = IndexKey::id(BY_PREDECESSOR, lease);
-        self.lookup_past(key.clone()..=key)
+        self.lookup_past(IndexKey::id(BY_PREDECESSOR, lease).only())
     }
 
     /// The leases, open or past, with an event in a later block than this one.
@@ -107,6 +96,17 @@ impl Store {
     /// The leases that have not ended, or whose end or last event is at `time` or later, in Unix seconds.
     pub fn leases_since(&self, time: u64) -> Result<Vec<ChainLease>, StoreError> {
         self.lookup(IndexKey::at_least(BY_LAST_TIME, time))
+    }
+
+    /// The requests that a lease's machine has served for a function.
+    pub fn invocations(&self, lease: B256) -> Result<Invocations, StoreError> {
+        Ok(self.find::<FunctionReplica>(lease.as_slice())?.unwrap_or_default().invocations)
+    }
+
+    /// The archived machines of a deployment, without those of an earlier one of the same name.
+    pub fn past_machines(&self, deployment: &Deployment) -> Result<Vec<DeployedMachine>, StoreError> {
+        let name = &deployment.template.name;
+        self.lookup_past(by_deployment(name, deployment.created_at)..=by_deployment(name, u64::MAX))
     }
 
     /// The purchases whose providers have promised to keep the disk beyond `now`, each with that time, in Unix seconds.

@@ -59,7 +59,7 @@ fn replace(store: &Store, path: &Path, found: u64, steps: &[Step]) -> Result<(),
         failpoint::reach(&["store.migrate.copied"]);
         keep(path, found)?;
         failpoint::reach(&["store.migrate.kept"]);
-        fs::rename(&partial, path).map_err(failed)
+        Ok(fs::rename(&partial, path)?)
     });
     if let Err(error) = copied {
         // The first error is the one to report.
@@ -68,7 +68,7 @@ fn replace(store: &Store, path: &Path, found: u64, steps: &[Step]) -> Result<(),
     }
     failpoint::reach(&["store.migrate.swapped"]);
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
+    Ok(File::open(dir)?.sync_all()?)
 }
 
 /// Makes the store anew at `to`, and reads all of it.
@@ -103,7 +103,7 @@ fn read_all(store: &Store) -> Result<(), StoreError> {
 fn keep(path: &Path, version: u64) -> Result<(), StoreError> {
     let kept = old_name(path, version);
     remove(&kept)?;
-    fs::hard_link(path, &kept).map_err(failed)
+    Ok(fs::hard_link(path, &kept)?)
 }
 
 fn old_name(path: &Path, version: u64) -> PathBuf {
@@ -112,13 +112,9 @@ fn old_name(path: &Path, version: u64) -> PathBuf {
 
 fn remove(path: &Path) -> Result<(), StoreError> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
     }
-}
-
-fn failed(error: io::Error) -> StoreError {
-    redb::Error::Io(error).into()
 }
 
 #[cfg(test)]

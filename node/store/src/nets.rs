@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Row;
+use super::row;
 
 /// A private network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,10 +32,4 @@ impl Net {
     }
 }
 
-impl Row for Net {
-    const TABLE: &'static str = "nets";
-    const PAST_TABLE: &'static str = "past_nets";
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
+row!(Net, "nets", |row| row.name.as_bytes().to_vec());

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sublet_market::{OfferTerms, offer_policy::OfferPolicy};
 
-use crate::Row;
+use crate::row;
 
 /// What the operator wants to sell. The engine keeps a live, signed offer of it in gossip.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -34,13 +34,7 @@ impl OfferTemplate {
     }
 }
 
-impl Row for OfferTemplate {
-    const TABLE: &'static str = "offers";
-    const PAST_TABLE: &'static str = "past_offers";
-    fn key(&self) -> Vec<u8> {
-        self.series.to_be_bytes().to_vec()
-    }
-}
+row!(OfferTemplate, "offers", |row| row.series.to_be_bytes().to_vec());
 
 /// A template on disk. A release that knows no policies would sell at the last price, around the clock. So a template with one
 /// is written as cancelled, and such a release withdraws it.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sublet_market::interruptible::SignedConsent;
 
-use crate::Row;
+use crate::row;
 
 /// A lease that this node may take back after a notice. The notice itself is on chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,11 +14,4 @@ pub struct Reclaimable {
     pub is_wanted: bool,
 }
 
-impl Row for Reclaimable {
-    const TABLE: &'static str = "reclaimable";
-    const PAST_TABLE: &'static str = "past_reclaimable";
-
-    fn key(&self) -> Vec<u8> {
-        self.signed.consent.lease.to_vec()
-    }
-}
+row!(Reclaimable, "reclaimable", |row| row.signed.consent.lease.to_vec());

@@ -14,8 +14,8 @@ use sublet_market::{
 };
 
 use super::{
-    Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, Maintenance, NetPlace, OpenPorts, Row,
-    Source, Sublease,
+    Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, Maintenance, NetPlace, OpenPorts,
+    Source, Sublease, row,
 };
 use crate::sublets::is_sublet;
 
@@ -118,22 +118,11 @@ impl Promise {
     }
 }
 
-impl Row for Promise {
-    const TABLE: &'static str = "promises";
-    const PAST_TABLE: &'static str = "past_promises";
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
-    }
-}
-
-impl Row for Partner {
-    const TABLE: &'static str = "partners";
-    const PAST_TABLE: &'static str = "past_partners";
-    fn key(&self) -> Vec<u8> {
-        let role = [u8::from(self.role == Role::Buyer)];
-        [&role[..], self.account.as_slice(), self.node.as_slice()].concat()
-    }
-}
+row!(Promise, "promises", |row| row.id.to_vec());
+row!(Partner, "partners", |row| {
+    let role = [u8::from(row.role == Role::Buyer)];
+    [&role[..], row.account.as_slice(), row.node.as_slice()].concat()
+});
 
 /// How a buyer ends a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

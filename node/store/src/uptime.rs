@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 use sublet_market::sla::Uptime;
 
-use super::{Row, Store, StoreError};
+use super::{Row as _, Store, StoreError, row};
 
 /// Days that count.
 const DAYS: u32 = 30;
@@ -68,13 +68,7 @@ pub(crate) struct UptimeDay {
     weighted: WeightedTime,
 }
 
-impl Row for UptimeDay {
-    const TABLE: &'static str = "uptime";
-    const PAST_TABLE: &'static str = "past_uptime";
-    fn key(&self) -> Vec<u8> {
-        key(self.provider, self.day)
-    }
-}
+row!(UptimeDay, "uptime", |row| key(row.provider, row.day));
 
 fn key(provider: Address, day: u32) -> Vec<u8> {
     [provider.as_slice(), &day.to_be_bytes()].concat()
@@ -84,28 +78,26 @@ fn day_of(second: u64) -> u32 {
     u32::try_from(second / DAY).unwrap_or(u32::MAX)
 }
 
-impl Store {
+/// The uptime of providers, by day. Its methods fail only when the store does.
+#[derive(Debug, Clone, Copy)]
+pub struct UptimeHistory<'a>(pub(crate) &'a Store);
+
+impl UptimeHistory<'_> {
     /// Counts slots of a provider, found at `now`.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn count_uptime(&self, provider: Address, found: WeightedTime, now: u64) -> Result<(), StoreError> {
+    pub fn count(&self, provider: Address, found: WeightedTime, now: u64) -> Result<(), StoreError> {
         let day = day_of(now);
-        let known = self.get::<UptimeDay>(&key(provider, day))?;
+        let known = self.0.get::<UptimeDay>(&key(provider, day))?;
         let (uptime, before) = known.map(|row| (row.uptime, row.weighted)).unwrap_or_default();
-        self.put(&UptimeDay { provider, day, uptime, weighted: before.plus(found) })
+        self.0.put(&UptimeDay { provider, day, uptime, weighted: before.plus(found) })
     }
 
     /// The uptime of each provider in the thirty days before `now`. What is older is forgotten.
-    ///
-    /// # Errors
-    /// The store cannot be read or written.
-    pub fn uptimes(&self, now: u64) -> Result<HashMap<Address, Uptime>, StoreError> {
+    pub fn totals(&self, now: u64) -> Result<HashMap<Address, Uptime>, StoreError> {
         let first = day_of(now).saturating_sub(DAYS);
         let mut all = HashMap::<Address, (Uptime, WeightedTime)>::new();
-        for row in self.all::<UptimeDay>()? {
+        for row in self.0.all::<UptimeDay>()? {
             if row.day < first {
-                self.remove::<UptimeDay>(&row.key())?;
+                self.0.remove::<UptimeDay>(&row.key())?;
             } else {
                 let sum = all.entry(row.provider).or_default();
                 *sum = (sum.0.plus(row.uptime), sum.1.plus(row.weighted));
@@ -129,11 +121,14 @@ mod tests {
         store
             .put(&UptimeDay { provider: one, day: 100, uptime: slots(1, 2), weighted: found(0, 0) })
             .unwrap();
-        store.count_uptime(one, found(3, 3), 100 * DAY + 5).unwrap();
-        store.count_uptime(one, found(5, 5), 120 * DAY).unwrap();
-        store.count_uptime(other, found(0, 1), 120 * DAY).unwrap();
-        assert_eq!(store.uptimes(130 * DAY).unwrap(), [(one, slots(9, 10)), (other, slots(0, 1))].into());
-        assert_eq!(store.uptimes(131 * DAY).unwrap()[&one], slots(5, 5));
+        store.uptime().count(one, found(3, 3), 100 * DAY + 5).unwrap();
+        store.uptime().count(one, found(5, 5), 120 * DAY).unwrap();
+        store.uptime().count(other, found(0, 1), 120 * DAY).unwrap();
+        assert_eq!(
+            store.uptime().totals(130 * DAY).unwrap(),
+            [(one, slots(9, 10)), (other, slots(0, 1))].into()
+        );
+        assert_eq!(store.uptime().totals(131 * DAY).unwrap()[&one], slots(5, 5));
         assert_eq!(store.all::<UptimeDay>().unwrap().len(), 2, "the rest is forgotten");
     }
 

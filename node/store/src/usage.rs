@@ -5,7 +5,7 @@ use redb::ReadableTable as _;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Usage, UsageEntry, UsageRecord};
 
-use super::{IndexKey, Row, Store, StoreError, index};
+use super::{IndexKey, Row as _, Store, StoreError, definition, index, row};
 
 /// How far the records of a lease have come. It is open until the last one is there and answered, and past then.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,18 +65,13 @@ impl UsageLog {
 }
 
 const BY_LAST_RECORD: u8 = 0;
-/// A work queue: [`Store::mark_anchored`] removes entries. The value is the number of records.
+/// A work queue: [`UsageTables::mark_anchored`] removes entries. The value is the number of records.
 const TO_ANCHOR: u8 = 1;
 
-impl Row for UsageLog {
-    const TABLE: &'static str = "usage_logs";
-    const PAST_TABLE: &'static str = "past_usage_logs";
-    fn key(&self) -> Vec<u8> {
-        self.lease.to_vec()
-    }
-    fn index_keys(&self) -> Vec<IndexKey> {
-        vec![IndexKey::number(BY_LAST_RECORD, self.until), IndexKey::number(TO_ANCHOR, self.next)]
-    }
+row!(UsageLog, "usage_logs", |row| row.lease.to_vec(), log_keys);
+
+fn log_keys(log: &UsageLog) -> Vec<IndexKey> {
+    vec![IndexKey::number(BY_LAST_RECORD, log.until), IndexKey::number(TO_ANCHOR, log.next)]
 }
 
 /// A root of usage records on the chain, and which records are under it.
@@ -96,39 +91,28 @@ pub struct UsageAnchor {
     pub tx: Option<B256>,
 }
 
-impl Row for UsageAnchor {
-    const TABLE: &'static str = "usage_anchors";
-    const PAST_TABLE: &'static str = "past_usage_anchors";
-    fn key(&self) -> Vec<u8> {
-        [&self.at.to_be_bytes(), self.root.as_slice()].concat()
-    }
-}
+row!(UsageAnchor, "usage_anchors", |row| [&row.at.to_be_bytes(), row.root.as_slice()].concat());
 
 /// The key of a record: those of a lease lie together, in their order.
 fn key_of(lease: B256, number: u64) -> Vec<u8> {
     [lease.as_slice(), &number.to_be_bytes()].concat()
 }
 
-impl Row for UsageEntry {
-    const TABLE: &'static str = "usage";
-    const PAST_TABLE: &'static str = "past_usage";
-    fn key(&self) -> Vec<u8> {
-        key_of(self.signed.record.lease, self.signed.record.number)
-    }
-}
+row!(UsageEntry, "usage", |row| key_of(row.signed.record.lease, row.signed.record.number));
 
-impl Store {
+/// The usage records in a store, with their logs and anchors. Its methods fail only when the store does.
+#[derive(Debug, Clone, Copy)]
+pub struct UsageTables<'a>(pub(crate) &'a Store);
+
+impl UsageTables<'_> {
     /// All usage records of a lease, in their order.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn usage_of(&self, lease: B256) -> Result<Vec<UsageEntry>, StoreError> {
-        self.starting_with(lease.as_slice())
+    pub fn of_lease(&self, lease: B256) -> Result<Vec<UsageEntry>, StoreError> {
+        self.0.range(key_of(lease, 0).as_slice()..=key_of(lease, u64::MAX).as_slice(), usize::MAX)
     }
 
     /// The logs that may have unanchored records: all open ones, and archived ones that are not marked as anchored.
-    pub fn usage_logs_to_anchor(&self) -> Result<Vec<UsageLog>, StoreError> {
-        self.lookup(IndexKey::at_least(TO_ANCHOR, 0))
+    pub fn logs_to_anchor(&self) -> Result<Vec<UsageLog>, StoreError> {
+        self.0.lookup(IndexKey::at_least(TO_ANCHOR, 0))
     }
 
     /// Notes that all records of these logs are anchored. A log that has grown since it was read stays unmarked.
@@ -136,23 +120,22 @@ impl Store {
         if logs.is_empty() {
             return Ok(());
         }
-        self.0.write(|database| {
-            let tx = database.begin_write()?;
-            for log in logs {
-                index::remove_entry::<UsageLog>(&tx, &log.key(), &IndexKey::number(TO_ANCHOR, log.next))?;
-            }
-            Ok(tx.commit()?)
+        self.0.0.transact(|tx| {
+            logs.iter().try_for_each(|log| {
+                let queued = [IndexKey::number(TO_ANCHOR, log.next)];
+                index::replace(tx, UsageLog::PAST_TABLE, &log.key(), &queued, &[])
+            })
         })
     }
 
     /// The anchors made at `time` or later, in Unix seconds, oldest first.
     pub fn anchors_since(&self, time: u64) -> Result<Vec<UsageAnchor>, StoreError> {
-        self.starting_at(&time.to_be_bytes(), usize::MAX)
+        self.0.range(time.to_be_bytes().as_slice().., usize::MAX)
     }
 
     /// When the newest anchor was made, in Unix seconds.
     pub fn last_anchored_at(&self) -> Result<Option<u64>, StoreError> {
-        self.0.read(|snapshot| {
+        self.0.0.read(|snapshot| {
             let Some(table) = snapshot.table(UsageAnchor::TABLE)? else {
                 return Ok(None);
             };
@@ -160,46 +143,41 @@ impl Store {
         })
     }
 
-    pub(crate) fn usage_logs_before(&self, moment: u64) -> Result<Vec<UsageLog>, StoreError> {
+    pub(crate) fn logs_before(&self, moment: u64) -> Result<Vec<UsageLog>, StoreError> {
         let Some(last) = moment.checked_sub(1) else { return Ok(Vec::new()) };
-        self.lookup(IndexKey::number(BY_LAST_RECORD, 0)..=IndexKey::number(BY_LAST_RECORD, last))
+        self.0.lookup(IndexKey::number(BY_LAST_RECORD, 0)..=IndexKey::number(BY_LAST_RECORD, last))
     }
 
     /// Removes the usage records of leases whose last one is from before `moment`, Unix seconds. Says of how many leases.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn forget_usage_before(&self, moment: u64) -> Result<usize, StoreError> {
-        let old: Vec<B256> = self.usage_logs_before(moment)?.iter().map(|log| log.lease).collect();
+    pub fn forget_before(&self, moment: u64) -> Result<usize, StoreError> {
+        let old: Vec<B256> = self.logs_before(moment)?.iter().map(|log| log.lease).collect();
         for lease in &old {
             let key = lease.as_slice();
             // The log last: what a crash has left is found again.
-            self.remove_between::<UsageEntry>(&key_of(*lease, 0), &key_of(*lease, u64::MAX))?;
-            self.restore::<UsageLog>(key, |_| {})?;
-            self.remove::<UsageLog>(key)?;
+            self.0.0.transact(|tx| {
+                let mut table = tx.open_table(definition(UsageEntry::TABLE))?;
+                Ok(table
+                    .retain_in::<&[u8], _>(&*key_of(*lease, 0)..&*key_of(*lease, u64::MAX), |_, _| false)?)
+            })?;
+            self.0.restore::<UsageLog>(key, |_| {})?;
+            self.0.remove::<UsageLog>(key)?;
         }
         Ok(old.len())
     }
 
-    /// One of them.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn usage_entry(&self, lease: B256, number: u64) -> Result<Option<UsageEntry>, StoreError> {
-        self.get(&key_of(lease, number))
+    /// One record of a lease.
+    pub fn entry(&self, lease: B256, number: u64) -> Result<Option<UsageEntry>, StoreError> {
+        self.0.get(&key_of(lease, number))
     }
 
     /// Adds the buyer's receipt to a record, or whatever else `change` does to it.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn update_usage(
+    pub fn update(
         &self,
         lease: B256,
         number: u64,
         change: impl FnOnce(&mut UsageEntry),
     ) -> Result<Option<UsageEntry>, StoreError> {
-        self.update(&key_of(lease, number), change)
+        self.0.update(&key_of(lease, number), change)
     }
 }
 
@@ -230,19 +208,22 @@ mod tests {
         let mut another = records[0].clone();
         another.signed.record.lease = B256::repeat_byte(8);
         store.put(&another).unwrap();
-        assert_eq!(store.usage_of(B256::repeat_byte(7)).unwrap(), records);
-        assert_eq!(store.usage_of(B256::repeat_byte(8)).unwrap(), [another]);
-        assert_eq!(store.usage_of(B256::repeat_byte(0xff)).unwrap(), []);
-        store.update_usage(B256::repeat_byte(7), 256, |entry| entry.receipt = None).unwrap();
-        let changed = store.usage_entry(B256::repeat_byte(7), 256).unwrap().unwrap();
+        assert_eq!(store.usage().of_lease(B256::repeat_byte(7)).unwrap(), records);
+        assert_eq!(store.usage().of_lease(B256::repeat_byte(8)).unwrap(), [another]);
+        assert_eq!(store.usage().of_lease(B256::repeat_byte(0xff)).unwrap(), []);
+        store.usage().update(B256::repeat_byte(7), 256, |entry| entry.receipt = None).unwrap();
+        let changed = store.usage().entry(B256::repeat_byte(7), 256).unwrap().unwrap();
         assert_eq!((changed.signed, changed.receipt), (records[256].signed, None));
 
         let (old, new) = (B256::repeat_byte(7), B256::repeat_byte(8));
         store.put(&UsageLog { until: 10, ..UsageLog::new(old) }).unwrap();
         store.archive::<UsageLog>(old.as_slice()).unwrap();
         store.put(&UsageLog { until: 20, ..UsageLog::new(new) }).unwrap();
-        assert_eq!(store.forget_usage_before(20).unwrap(), 1);
-        assert_eq!((store.usage_of(old).unwrap().len(), store.usage_of(new).unwrap().len()), (0, 1));
-        assert_eq!(store.forget_usage_before(20).unwrap(), 0);
+        assert_eq!(store.usage().forget_before(20).unwrap(), 1);
+        assert_eq!(
+            (store.usage().of_lease(old).unwrap().len(), store.usage().of_lease(new).unwrap().len()),
+            (0, 1)
+        );
+        assert_eq!(store.usage().forget_before(20).unwrap(), 0);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::{Address, B64, B256};
 use serde::{Deserialize, Serialize};
 
-use crate::Row;
+use crate::row;
 
 /// A volume. It holds secrets, so it has no `Debug`.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -255,10 +255,4 @@ impl Volume {
     }
 }
 
-impl Row for Volume {
-    const TABLE: &'static str = "volumes";
-    const PAST_TABLE: &'static str = "past_volumes";
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
+row!(Volume, "volumes", |row| row.name.as_bytes().to_vec());

@@ -4,7 +4,7 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use sublet_market::{PublishedPort, ports::PortSet};
 
-use crate::Row;
+use crate::row;
 
 /// One container or one Compose project. Its files and secrets are in a bundle in the home, not here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,10 +96,4 @@ pub struct WorkloadObservation {
     pub exit_code: Option<u8>,
 }
 
-impl Row for Workload {
-    const TABLE: &'static str = "workloads";
-    const PAST_TABLE: &'static str = "past_workloads";
-    fn key(&self) -> Vec<u8> {
-        self.name.as_bytes().to_vec()
-    }
-}
+row!(Workload, "workloads", |row| row.name.as_bytes().to_vec());

@@ -1,7 +1,7 @@
 //! Attestations and sales of reservations: the same limits and blame as for orders. All but the size is the engine's to judge, as
 //! it knows who their signers are.
 
-use std::time::Instant;
+use std::{ops::ControlFlow, time::Instant};
 
 use libp2p::{
     PeerId, Swarm,
@@ -11,8 +11,7 @@ use tokio::sync::oneshot;
 
 use super::{GossipFlow, MAX_VERDICTS, report};
 use crate::{
-    GossipVerdict, InboundGossip, VERDICT_LIMIT, behaviour::Behaviour, names::EngineTopic,
-    peer_limits::Entry, sync::Blame,
+    GossipVerdict, InboundGossip, VERDICT_LIMIT, behaviour::Behaviour, names::EngineTopic, sync::Blame,
 };
 
 /// A judged one; none in time.
@@ -33,17 +32,8 @@ impl GossipFlow {
         data: Vec<u8>,
         (size, kind): EngineTopic,
     ) -> Blame {
-        self.counters.received += 1;
-        match self.peer_limits.enter(from, Instant::now()) {
-            Entry::Welcome => {}
-            Entry::Full => {
-                self.shed(swarm, &from, &id);
-                return None;
-            }
-            Entry::Flood => {
-                self.shed(swarm, &from, &id);
-                return Some((from, "more gossip than an honest node sends".to_owned()));
-            }
+        if let ControlFlow::Break(blame) = self.enter(swarm, from, &id, Instant::now()) {
+            return blame;
         }
         if data.len() != size {
             self.peer_limits.leave(&from);
@@ -51,9 +41,7 @@ impl GossipFlow {
         }
         let (verdict, answer) = oneshot::channel();
         let inbound = kind(Box::new(InboundGossip { from, data, verdict }));
-        // As with orders, a quarter of the queue is left to requests.
-        let full = self.inbound.capacity() <= self.inbound.max_capacity() / 4;
-        if full || self.by_engine.len() >= MAX_VERDICTS || self.inbound.try_send(inbound).is_err() {
+        if self.by_engine.len() >= MAX_VERDICTS || !self.offer(inbound) {
             self.peer_limits.leave(&from);
             self.shed(swarm, &from, &id);
             return None;
@@ -70,16 +58,7 @@ impl GossipFlow {
         self.peer_limits.leave(&from);
         match verdict {
             Some(GossipVerdict::Reject) => return self.reject(swarm, from, &id),
-            // Else a signer could have honest nodes send more than their neighbours put up with.
-            Some(GossipVerdict::Forward(signer)) if !self.peer_limits.may_forward(signer, Instant::now()) => {
-                self.shed(swarm, &from, &id);
-            }
-            Some(GossipVerdict::Forward(_)) => {
-                self.counters.accepted += 1;
-                if !report(swarm, &id, &from, MessageAcceptance::Accept) {
-                    self.counters.expired += 1;
-                }
-            }
+            Some(GossipVerdict::Forward(signer)) => self.forward(swarm, &from, &id, signer),
             Some(GossipVerdict::Ignore) => {
                 self.counters.ignored += 1;
                 report(swarm, &id, &from, MessageAcceptance::Ignore);

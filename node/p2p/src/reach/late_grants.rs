@@ -7,7 +7,6 @@ use std::collections::HashMap;
 
 use libp2p::{
     PeerId,
-    core::ConnectedPoint,
     relay::client::Behaviour,
     swarm::{
         ConnectionId, NotifyHandler, THandlerInEvent, THandlerOutEvent, ToSwarm, derive_prelude::Either,
@@ -29,8 +28,6 @@ impl LateGrants {
 }
 
 impl Inspector<Behaviour> for LateGrants {
-    fn inspect(&mut self, _: PeerId, _: &ConnectedPoint, _: &mut THandlerOutEvent<Behaviour>) {}
-
     fn admits(&self, peer: PeerId, connection: ConnectionId, event: &THandlerOutEvent<Behaviour>) -> bool {
         type Event = <THandlerOutEvent<Behaviour> as Sides>::Left;
         let is_grant = matches!(event, Either::Left(Event::ReservationReqAccepted { .. }));

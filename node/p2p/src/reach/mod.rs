@@ -1,4 +1,4 @@
-//! Nodes behind routers: whether others reach this one ([`Sight`]), relays for those that nobody reaches ([`Relays`]),
+//! Nodes behind routers: whether others reach this one ([`Observations`]), relays for those that nobody reaches ([`Relays`]),
 //! holes in routers for a direct connection, and serving as a relay.
 //!
 //! A relay carries sealed bytes between two peers. Whoever is behind a router has a reservation on two of them and is
@@ -7,25 +7,23 @@
 mod asked;
 mod contacted;
 mod late_grants;
+mod observations;
 mod relays;
 mod settings;
-mod sight;
 mod status;
 mod throttle;
 
 use libp2p::{
-    PeerId, autonat,
-    core::ConnectedPoint,
-    dcutr, relay,
-    swarm::{FromSwarm, NetworkBehaviour, THandlerOutEvent, behaviour::toggle::Toggle},
+    PeerId, autonat, dcutr, relay,
+    swarm::{FromSwarm, NetworkBehaviour, behaviour::toggle::Toggle},
     upnp,
 };
 
-use self::{asked::Asked, late_grants::LateGrants, sight::Candidates};
+use self::{asked::Asked, late_grants::LateGrants, observations::Candidates};
 pub(crate) use self::{
     contacted::Contacted,
+    observations::{Observations, is_direct, is_public},
     relays::Relays,
-    sight::{Sight, is_direct, is_public},
     throttle::{Allowance, Throttled},
 };
 pub use self::{
@@ -54,8 +52,6 @@ pub(crate) struct Reach {
 pub(crate) struct DirectOnly;
 
 impl Inspector<relay::Behaviour> for DirectOnly {
-    fn inspect(&mut self, _: PeerId, _: &ConnectedPoint, _: &mut THandlerOutEvent<relay::Behaviour>) {}
-
     fn on_swarm_event(&mut self, event: &FromSwarm<'_>) -> bool {
         match event {
             FromSwarm::ConnectionEstablished(new) => !new.endpoint.is_relayed(),

@@ -1,16 +1,11 @@
 //! The readers of `/sublet/sync/1` for the fuzz targets: see [`crate::fuzzing`].
 
-use std::{io, sync::LazyLock};
+use std::sync::LazyLock;
 
 use alloy_primitives::{B256, keccak256};
 
-use super::{
-    answer,
-    session::{Broken, Session},
-    snapshot::Snapshot,
-    wire::SyncCodec,
-};
-use crate::round_trip::{request_again, response_again};
+use super::{answer, session::Session, snapshot::Snapshot, wire::SyncCodec};
+use crate::round_trip::{Reader, readers};
 
 /// Orders of either side: enough for a comparison of several rounds.
 const ORDERS: u64 = 700;
@@ -19,21 +14,8 @@ const DIFFERENCE: u64 = 40;
 
 static OURS: LazyLock<Snapshot> = LazyLock::new(|| set(0));
 
-/// A request of the protocol from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn sync_request(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    request_again(&mut SyncCodec::default(), wire, step)
-}
-
-/// An answer of the protocol from the wire, `step` bytes at a time.
-///
-/// # Errors
-/// What breaks the protocol.
-pub fn sync_response(wire: &[u8], step: usize) -> io::Result<Vec<u8>> {
-    response_again(&mut SyncCodec::default(), wire, step)
-}
+/// The readers of requests and answers of `/sublet/sync/1`.
+pub const SYNC: [Reader; 2] = readers::<SyncCodec>();
 
 /// What a peer's question in a comparison is answered with; nothing if it cannot be read.
 pub fn answer(query: &[u8]) -> Option<Vec<u8>> {
@@ -41,22 +23,17 @@ pub fn answer(query: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// A comparison in which the peer's answers are these: how many digests it makes us ask for, and how many questions we
-/// had.
-///
-/// # Errors
-/// Why the peer is banned.
-pub fn converse<'a>(replies: impl Iterator<Item = &'a [u8]>) -> Result<(usize, usize), String> {
-    let (mut session, _) = Session::start(OURS.clone()).map_err(|error| error.to_string())?;
+/// had. Nothing if the comparison breaks.
+pub fn converse<'a>(replies: impl Iterator<Item = &'a [u8]>) -> Option<(usize, usize)> {
+    let (mut session, _) = Session::start(OURS.clone()).ok()?;
     let mut questions = 1;
     for reply in replies {
-        match session.answered(reply) {
-            Ok(Some(_)) => questions += 1,
-            Ok(None) => break,
-            Err(broken @ Broken::Compared(_)) => return Err(broken.to_string()),
-            Err(broken) => return Err(format!("{broken} after {questions} questions")),
+        match session.answered(reply).ok()? {
+            Some(_) => questions += 1,
+            None => break,
         }
     }
-    Ok((session.into_needed().len(), questions))
+    Some((session.into_needed().len(), questions))
 }
 
 /// The questions and answers of an honest comparison.

@@ -1,53 +1,44 @@
 //! The one task that owns the swarm. It never waits for anything but the next thing to do: what is slow happens in
 //! the validation workers, the engines and the connections' own tasks, behind bounded queues.
 
-mod attestations;
-mod credentials;
+mod blame;
+mod connections;
+mod discovery;
+mod exchanges;
 mod peers;
-mod reach;
-mod routing;
-mod trade;
+mod responder;
+mod routers;
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
-    hash::RandomState,
-    path::PathBuf,
-    sync::Arc,
+    collections::{BTreeSet, HashSet},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures::StreamExt;
 use libp2p::{
     Multiaddr, PeerId, Swarm,
-    core::transport::ListenerId,
-    gossipsub, identify, mdns, ping,
-    request_response::ResponseChannel,
-    swarm::{ConnectionId, SwarmEvent},
+    core::{ConnectedPoint, transport::ListenerId},
+    gossipsub, identify, kad, mdns, ping,
+    swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _, SwarmEvent, behaviour::ConnectionEstablished},
 };
-use sublet_market::{Shard, TradeResponse};
-use tokio::{sync::mpsc, task::JoinHandle};
+use sublet_market::Shard;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::reach::Routers;
-use self::reach::Ways;
+pub(super) use self::{discovery::Discovery, peers::Peers, responder::Responder, routers::Routers};
 use super::{
-    BanCounters, Inbound, P2pError, P2pStatus, PeerInfo, TradeCounters,
-    attestations::Said,
+    BanCounters, Inbound, P2pError, P2pStatus, TradeCounters,
     bans::Bans,
     behaviour::{Behaviour, BehaviourEvent},
-    bootstrap::Bootstrap,
     commands::Command,
     counters::SharedCounter,
-    credentials::Shown,
     gossip::GossipFlow,
-    lan::Lan,
+    inspect::Gossip,
     listen,
     metrics::EventMetrics,
     names::Names,
-    peer_records::OwnRecord,
-    peer_store::PeerStore,
-    rate::Buckets,
+    peer_records,
     requests::Requests,
     sync::{PeerEvent, SyncFlow},
     tunnel::Purpose,
@@ -56,11 +47,6 @@ use super::{
 
 /// How often deadlines and dials are looked at.
 const TICK: Duration = Duration::from_millis(250);
-
-/// Requests of peers that wait for the engine's answer at a time.
-const MAX_REPLIES: usize = 256;
-
-type Reply = (PeerId, ResponseChannel<TradeResponse>, Option<TradeResponse>);
 
 /// Everything the task owns.
 pub(super) struct Task {
@@ -76,98 +62,17 @@ pub(super) struct Task {
     pub(super) requests: Requests,
     pub(super) sync: SyncFlow,
     pub(super) peer_events: mpsc::Sender<PeerEvent>,
-    pub(super) bootstrap: Bootstrap,
-    pub(super) lan: Lan,
     /// Where others are told that we are reached, if not where we listen.
     pub(super) external: Vec<Multiaddr>,
-    /// Whether peers of peers are met.
-    pub(super) discover: bool,
-    /// Peers that may come from one address.
-    pub(super) max_peers_per_address: usize,
-    /// Connections that may have come to us; then somebody leaves for a newcomer.
-    pub(super) max_incoming: usize,
-    pub(super) store: PeerStore,
-    /// Where the store is kept, if it is.
-    pub(super) store_path: Option<PathBuf>,
-    /// Where this node says that it is reached.
-    pub(super) record: OwnRecord,
-    pub(super) malformed: SharedCounter,
-    /// The credentials that peers may fetch.
-    pub(super) shown: Shown,
-    /// What validators have said lately, which they may fetch too.
-    pub(super) said: Arc<Said>,
+    pub(super) peers: Peers,
+    pub(super) discovery: Discovery,
     pub(super) routers: Routers,
-    pub(super) state: State,
-}
-
-/// What changes while the task runs.
-pub(super) struct State {
-    /// Bounded by the limit of connections.
-    peers: HashMap<PeerId, Peer>,
-    replies: FuturesUnordered<BoxFuture<'static, Reply>>,
-    reply_limit: Duration,
+    pub(super) responder: Responder,
+    pub(super) malformed: SharedCounter,
+    pub(super) bans: Bans,
+    pub(super) banned: BanCounters,
     /// A newcomer that the engine could not be told of yet.
-    joined: Option<PeerId>,
-    trade: TradeCounters,
-    banned: BanCounters,
-    trade_rate: Buckets,
-    bans: Bans,
-    /// The last write of the known peers.
-    saving: Option<JoinHandle<()>>,
-    /// Decides which networks are favoured when places are scarce.
-    secret: RandomState,
-}
-
-struct Peer {
-    info: PeerInfo,
-    /// The engine knows of it. Once a connection: who leaves the topic and joins again has missed nothing worth
-    /// announcing everything for.
-    announced: bool,
-    /// We dialled it. Of those that came to us, all may be one stranger's.
-    reached: bool,
-    since: Instant,
-    /// The connections that it opened: four at most.
-    came: Vec<ConnectionId>,
-    /// The shortest answer to a ping so far.
-    ping: Option<Duration>,
-    /// When it was last told, or told us, of the machine of a lease between us.
-    partner: Option<Instant>,
-    /// It has to make room for another.
-    leaving: bool,
-    ways: Ways,
-}
-
-impl Peer {
-    fn new(peer: PeerId, address: Multiaddr) -> Self {
-        Self {
-            info: PeerInfo::new(peer, address),
-            announced: false,
-            reached: false,
-            since: Instant::now(),
-            came: Vec::new(),
-            ping: None,
-            partner: None,
-            leaving: false,
-            ways: Ways::default(),
-        }
-    }
-}
-
-impl State {
-    pub(super) fn new(reply_limit: Duration, trade_requests_per_second: u32) -> Self {
-        Self {
-            peers: HashMap::new(),
-            replies: FuturesUnordered::new(),
-            reply_limit,
-            joined: None,
-            trade: TradeCounters::default(),
-            banned: BanCounters::default(),
-            trade_rate: Buckets::new(trade_requests_per_second),
-            bans: Bans::default(),
-            saving: None,
-            secret: RandomState::new(),
-        }
-    }
+    pub(super) joined: Option<PeerId>,
 }
 
 impl Task {
@@ -201,8 +106,11 @@ impl Task {
                     let blame = self.gossip.apply(&mut self.swarm, step);
                     self.blame(blame);
                 }
-                Some((peer, channel, response)) = self.state.replies.next(), if !self.state.replies.is_empty() => {
-                    self.on_reply(peer, channel, response);
+                Some((peer, channel, response)) = self.responder.next() => {
+                    if let Some(response) = &response {
+                        self.peers.note_partner(&peer, response);
+                    }
+                    self.responder.reply(&mut self.swarm, channel, response);
                 }
                 ready = self.sync.next() => {
                     let blame = self.sync.send(&mut self.swarm, ready);
@@ -211,44 +119,28 @@ impl Task {
                 event = self.swarm.select_next_some() => self.on_event(event),
             }
         }
-        self.save_peers(Instant::now());
+        self.discovery.save(Instant::now());
         tracing::debug!("the network task has stopped");
     }
 
     fn on_tick(&mut self, now: Instant) {
         self.requests.expire(now);
         self.requests.look_up(&mut self.swarm, now);
-        for dial in self.bootstrap.due(now) {
-            let connection = dial.connection_id();
-            if let Err(error) = self.swarm.dial(dial) {
-                self.on_dial_failure(connection, &error);
-            }
-        }
-        self.dial_lan();
-        self.dial_stored(now);
-        self.keep_reachable(now);
-        self.tell_where_we_are(now);
+        self.discovery.dial(&mut self.swarm, &self.peers, now);
+        self.routers.tick(&mut self.swarm, &self.peers, now);
+        self.discovery.publish_record(&mut self.swarm, &self.peers, now);
         self.blame_refused();
         self.send_offenders_away(now);
         self.lift_bans(now);
-        self.save_peers_if_due(now);
-        if let Some(peer) = self.state.joined.take() {
+        self.discovery.save_if_due(now);
+        if let Some(peer) = self.joined.take() {
             self.on_joined(peer);
         }
     }
 
     fn on_command(&mut self, command: Command) {
         match command {
-            Command::Publish { shard, data, reply } => {
-                let topic = self.names.topics.of(shard);
-                let _ = reply.send(self.gossip.publish(&mut self.swarm, topic, data));
-            }
-            Command::Attest { data, reply } => {
-                let topic = self.names.topics.attestations.clone();
-                let _ = reply.send(self.gossip.publish(&mut self.swarm, topic, data));
-            }
-            Command::Sale { data, reply } => {
-                let topic = self.names.topics.sales.clone();
+            Command::Publish { topic, data, reply } => {
                 let _ = reply.send(self.gossip.publish(&mut self.swarm, topic, data));
             }
             Command::Request(request) => self.requests.start(&mut self.swarm, *request, Instant::now()),
@@ -282,25 +174,22 @@ impl Task {
                     self.repeat_subscriptions(peer_id, connection_id);
                 }
                 tracing::debug!(peer = %peer_id, cause = cause.map(tracing::field::display), "disconnected");
-                if let Some(peer) = self.state.peers.get_mut(&peer_id) {
-                    peer.came.retain(|came| *came != connection_id);
-                    peer.ways.closed(connection_id);
-                }
+                self.peers.closed(&peer_id, connection_id, num_established == 0);
                 if num_established == 0 {
-                    self.state.peers.remove(&peer_id);
-                    self.forget_ways(&peer_id);
+                    self.routers.forget(&peer_id);
                     self.tell(PeerEvent::Left(peer_id));
-                    self.bootstrap.lost(peer_id, Instant::now());
+                    self.discovery.bootstrap.lost(peer_id, Instant::now());
                 }
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
                 if let Some(peer) = peer_id {
-                    self.store.failed(&peer, Instant::now());
+                    self.discovery.store.failed(&peer, Instant::now());
                 }
-                self.on_dial_failure(connection_id, &error);
+                self.discovery.on_dial_failure(*self.swarm.local_peer_id(), connection_id, &error);
             }
             SwarmEvent::NewListenAddr { address, .. } => tracing::info!(%address, "listening"),
-            SwarmEvent::ListenerClosed { listener_id, .. } if self.is_reservation_lost(listener_id) => {}
+            SwarmEvent::ListenerClosed { listener_id, .. }
+                if self.routers.is_reservation_lost(&mut self.swarm, listener_id) => {}
             SwarmEvent::ListenerClosed { addresses, reason: Err(error), .. } => {
                 tracing::error!(?addresses, %error, "a listener closed; peers cannot reach the node there");
             }
@@ -311,32 +200,16 @@ impl Task {
     fn on_behaviour(&mut self, event: BehaviourEvent) {
         match event {
             BehaviourEvent::Gossip(gossipsub::Event::Message { propagation_source, message_id, message }) => {
-                if let Some(kind) = self.names.topics.for_engine(&message.topic) {
-                    let (from, data) = (propagation_source, message.data);
-                    let blame =
-                        self.gossip.received_for_engine(&mut self.swarm, from, message_id, data, kind);
-                    return self.blame(blame);
-                }
-                // Only what we follow comes here.
-                let Some(shard) = self.names.topics.shard(&message.topic) else { return };
-                let data = message.data;
-                let blame =
-                    self.gossip.received(&mut self.swarm, propagation_source, message_id, shard, data);
-                self.blame(blame);
+                self.on_gossip(propagation_source, message_id, message);
             }
             BehaviourEvent::Gossip(gossipsub::Event::Subscribed { peer_id, topic })
-                if topic == self.names.topics.of(Shard::MAIN) =>
+                if topic == self.names.topics.of(Shard::MAIN) && self.peers.announce(&peer_id) =>
             {
-                let Some(peer) = self.state.peers.get_mut(&peer_id) else { return };
-                if !std::mem::replace(&mut peer.announced, true) {
-                    self.on_joined(peer_id);
-                    self.tell(PeerEvent::Joined(peer_id));
-                }
+                self.on_joined(peer_id);
+                self.tell(PeerEvent::Joined(peer_id));
             }
             BehaviourEvent::Ping(ping::Event { peer, result: Ok(took), .. }) => {
-                if let Some(peer) = self.state.peers.get_mut(&peer) {
-                    peer.ping = Some(peer.ping.map_or(took, |best| best.min(took)));
-                }
+                self.peers.note_ping(&peer, took)
             }
             BehaviourEvent::Ping(ping::Event { peer, connection, result: Err(error) })
                 if !matches!(error, ping::Failure::Unsupported) =>
@@ -346,14 +219,24 @@ impl Task {
                 self.swarm.close_connection(connection);
             }
             BehaviourEvent::Identify(identify::Event::Received { connection_id, peer_id, info }) => {
-                self.note_identity(peer_id, connection_id, &info);
-                self.on_identified(peer_id, info);
+                self.routers.note_identity(&self.peers, peer_id, connection_id, &info);
+                let reached = self.peers.note_agent(&peer_id, &info.agent_version);
+                // A peer of another market, or one that only listens in, is no use for routing.
+                if let Some(reached) = reached.filter(|_| info.protocols.contains(&self.names.kad)) {
+                    self.discovery.met(&mut self.swarm, peer_id, info, reached);
+                }
             }
-            BehaviourEvent::Kad(event) => self.on_kad(event),
+            BehaviourEvent::Kad(kad::Event::InboundRequest {
+                request: kad::InboundRequest::PutRecord { record: Some(record), .. },
+            }) => {
+                let own = *self.swarm.local_peer_id();
+                peer_records::keep(self.swarm.behaviour_mut().kad.store_mut(), own, record, Instant::now());
+            }
+            BehaviourEvent::Kad(event) => self.requests.on_kad(&mut self.swarm, event),
             BehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
-                found.into_iter().for_each(|(peer, address)| self.lan.found(peer, address));
+                found.into_iter().for_each(|(peer, address)| self.discovery.lan.found(peer, address));
             }
-            BehaviourEvent::Reach(event) => self.on_reach(event),
+            BehaviourEvent::Reach(event) => self.routers.on_event(&mut self.swarm, &self.peers, event),
             BehaviourEvent::Trade(event) => self.on_trade(event),
             BehaviourEvent::Credentials(event) => self.on_credentials(event),
             BehaviourEvent::Attestations(event) => self.on_attestations(event),
@@ -362,6 +245,62 @@ impl Task {
                 self.blame_for(blame, |banned| &mut banned.sync);
             }
             _ => {}
+        }
+    }
+
+    fn on_gossip(&mut self, from: PeerId, id: gossipsub::MessageId, message: gossipsub::Message) {
+        let blame = if let Some(kind) = self.names.topics.for_engine(&message.topic) {
+            self.gossip.received_for_engine(&mut self.swarm, from, id, message.data, kind)
+        } else {
+            // Only what we follow comes here.
+            let Some(shard) = self.names.topics.shard(&message.topic) else { return };
+            self.gossip.received(&mut self.swarm, from, id, shard, message.data)
+        };
+        self.blame(blame);
+    }
+
+    /// A connection is up, whoever opened it.
+    fn on_connected(&mut self, id: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint) {
+        tracing::debug!(peer = %id, address = %endpoint.get_remote_address(), "connected");
+        self.routers.note_inbound(&mut self.swarm, &self.peers, &id, endpoint);
+        let has_come = endpoint.is_listener()
+            || self.routers.is_asked_for(&self.swarm.behaviour().reach, id, connection);
+        self.peers.opened(&mut self.swarm, id, connection, endpoint, has_come);
+        self.discovery.bootstrap.established(connection, id);
+        self.discovery.store.connected(&id);
+        self.requests.connected(&mut self.swarm, id);
+    }
+
+    /// Tells a peer our topics again, after one of several connections to it has failed. Gossipsub tells them on the first connection
+    /// only. A peer that crashed and came back before its QUIC connection timed out would never learn them, and send us no order.
+    fn repeat_subscriptions(&mut self, peer_id: PeerId, connection_id: ConnectionId) {
+        // Gossipsub has no call for this but the news of a first connection. Without an address, that changes nothing else.
+        let endpoint =
+            ConnectedPoint::Listener { local_addr: Multiaddr::empty(), send_back_addr: Multiaddr::empty() };
+        let first = ConnectionEstablished {
+            peer_id,
+            connection_id,
+            endpoint: &endpoint,
+            failed_addresses: &[],
+            other_established: 0,
+        };
+        Gossip::on_swarm_event(
+            &mut self.swarm.behaviour_mut().gossip,
+            FromSwarm::ConnectionEstablished(first),
+        );
+    }
+
+    fn on_joined(&mut self, peer: PeerId) {
+        if let Err(mpsc::error::TrySendError::Full(_)) = self.inbound.try_send(Inbound::PeerJoined(peer)) {
+            self.joined = Some(peer);
+        }
+    }
+
+    /// The driver hears of peers late rather than not at all, unless hundreds come and go in one moment: then
+    /// gossip and the peers' own questions have to do.
+    fn tell(&self, event: PeerEvent) {
+        if self.peer_events.try_send(event).is_err() {
+            tracing::debug!(?event, "the sync driver is busy");
         }
     }
 
@@ -380,16 +319,7 @@ impl Task {
             peer_id: *self.swarm.local_peer_id(),
             listen: self.swarm.listeners().cloned().collect(),
             external: self.external.clone(),
-            peers: self
-                .state
-                .peers
-                .iter()
-                .map(|(id, peer)| PeerInfo {
-                    score: gossip.peer_score(id).unwrap_or_default(),
-                    is_relayed: peer.ways.is_relayed(),
-                    ..peer.info.clone()
-                })
-                .collect(),
+            peers: self.peers.status(gossip),
             subscribers: gossip.all_peers().filter(|(_, topics)| topics.contains(&&main)).count(),
             counters: self.gossip.counters,
             longest_validation: self.gossip.longest.get(Instant::now()),
@@ -397,11 +327,11 @@ impl Task {
                 malformed: self.malformed.get(),
                 sent: self.requests.sent,
                 failed: self.requests.failed,
-                ..self.state.trade
+                ..self.responder.counters
             },
             sync: self.sync.counted(),
-            banned: self.state.banned,
-            reach: self.reach_status(),
+            banned: self.banned,
+            reach: self.routers.status(&self.swarm),
         }
     }
 }

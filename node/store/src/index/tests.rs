@@ -13,6 +13,12 @@ fn archive(store: &Store, log: &UsageLog) {
     store.archive::<UsageLog>(&log.key()).unwrap();
 }
 
+/// Writes as a release without indexes does.
+fn insert(store: &Store, table: &'static str, key: &[u8], value: &impl serde::Serialize) {
+    let bytes = encode(table, value).unwrap();
+    store.0.transact(|tx| Ok(tx.open_table(definition(table))?.insert(key, &*bytes).map(drop)?)).unwrap();
+}
+
 fn store() -> (tempfile::TempDir, Store) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(&dir.path().join("db")).unwrap();
@@ -37,7 +43,7 @@ fn a_lookup_equals_a_scan_after_any_sequence_of_changes() {
         }
         let mut scanned = store.all_and_past::<UsageLog>().unwrap();
         scanned.retain(|log| log.until < moment);
-        assert_eq!(sorted(store.usage_logs_before(moment).unwrap()), sorted(scanned), "step {step}");
+        assert_eq!(sorted(store.usage().logs_before(moment).unwrap()), sorted(scanned), "step {step}");
     }
 }
 
@@ -98,7 +104,7 @@ fn open_purchases_that_a_release_without_indexes_wrote_are_found() {
     let (dir, store) = store();
     store.put(&purchase(1, 0)).unwrap();
     for one in [purchase(1, 3), purchase(2, 16)] {
-        store.insert(Purchase::TABLE, &one.key(), &one).unwrap();
+        insert(&store, Purchase::TABLE, &one.key(), &one);
     }
     store.put_meta(WRITER_KEY, &"sublet 0.1.0").unwrap();
     drop(store);
@@ -112,17 +118,17 @@ fn what_a_release_without_indexes_archived_is_found_beside_an_unreadable_record(
     let (dir, store) = store();
     archive(&store, &log(1, 5));
     for log in [log(1, 50), log(2, 7)] {
-        store.insert(UsageLog::PAST_TABLE, &log.key(), &log).unwrap();
+        insert(&store, UsageLog::PAST_TABLE, &log.key(), &log);
     }
-    store.insert(UsageLog::PAST_TABLE, b"bad", &"no log").unwrap();
+    insert(&store, UsageLog::PAST_TABLE, b"bad", &"no log");
     store.put_meta(WRITER_KEY, &"sublet 0.1.0").unwrap();
     drop(store);
     let store = Store::open(&dir.path().join("db")).unwrap();
-    assert_eq!(store.usage_logs_before(10).unwrap(), [log(2, 7)]);
+    assert_eq!(store.usage().logs_before(10).unwrap(), [log(2, 7)]);
 
     store.copy_to(&dir.path().join("copy")).unwrap();
     let copy = Store::open(&dir.path().join("copy")).unwrap();
-    assert_eq!(copy.usage_logs_before(10).unwrap(), [log(2, 7)]);
+    assert_eq!(copy.usage().logs_before(10).unwrap(), [log(2, 7)]);
 }
 
 #[test]
@@ -130,10 +136,10 @@ fn a_log_that_grew_while_it_was_anchored_is_still_to_anchor() {
     let (_dir, store) = store();
     archive(&store, &log(1, 5));
     store.put(&log(2, 5)).unwrap();
-    let anchored = store.usage_logs_to_anchor().unwrap();
+    let anchored = store.usage().logs_to_anchor().unwrap();
     assert_eq!(anchored.len(), 2);
     let grown = UsageLog { next: 2, ..log(2, 9) };
     archive(&store, &grown);
-    store.mark_anchored(&anchored).unwrap();
-    assert_eq!(store.usage_logs_to_anchor().unwrap(), [grown]);
+    store.usage().mark_anchored(&anchored).unwrap();
+    assert_eq!(store.usage().logs_to_anchor().unwrap(), [grown]);
 }

@@ -6,12 +6,7 @@ use std::{
     net::IpAddr,
 };
 
-use libp2p::{
-    Multiaddr, PeerId, autonat,
-    core::ConnectedPoint,
-    multiaddr::Protocol,
-    swarm::{FromSwarm, THandlerOutEvent},
-};
+use libp2p::{Multiaddr, PeerId, autonat, multiaddr::Protocol, swarm::FromSwarm};
 use sublet_base::reach::Reach as Distance;
 
 use super::status::{Mapping, Reachable};
@@ -47,14 +42,6 @@ fn port(address: &Multiaddr) -> Option<(bool, u16)> {
 pub(crate) struct Candidates(HashSet<Multiaddr>);
 
 impl Inspector<autonat::v2::client::Behaviour> for Candidates {
-    fn inspect(
-        &mut self,
-        _: PeerId,
-        _: &ConnectedPoint,
-        _: &mut THandlerOutEvent<autonat::v2::client::Behaviour>,
-    ) {
-    }
-
     fn on_swarm_event(&mut self, event: &FromSwarm<'_>) -> bool {
         let FromSwarm::NewExternalAddrCandidate(candidate) = event else { return true };
         let address = candidate.addr;
@@ -66,9 +53,9 @@ impl Inspector<autonat::v2::client::Behaviour> for Candidates {
     }
 }
 
-/// What is known.
+/// The evidence for and against this node being reachable.
 #[derive(Debug, Default)]
-pub(crate) struct Sight {
+pub(crate) struct Observations {
     /// Where the connected peers that we dialled see us, one each. Bounded by the limit of connections.
     seen: HashMap<PeerId, Multiaddr>,
     /// Where we were not reached, the latest last.
@@ -77,7 +64,7 @@ pub(crate) struct Sight {
     lets_in: [bool; 2],
 }
 
-impl Sight {
+impl Observations {
     /// The router has let a stranger in, or has opened a port, over the protocol of this address.
     pub(crate) fn let_in(&mut self, over: IpAddr) {
         self.lets_in[usize::from(over.is_ipv6())] = true;
@@ -164,37 +151,37 @@ mod tests {
     #[test]
     fn a_router_is_noticed_by_what_others_see() {
         let listen = [at("/ip4/192.168.1.5/tcp/4001")];
-        let mut sight = Sight::default();
-        assert!(matches!(sight.judge(&listen, &[]), Reachable::Unknown));
+        let mut observed = Observations::default();
+        assert!(matches!(observed.judge(&listen, &[]), Reachable::Unknown));
         let peer = PeerId::random();
-        sight.seen(peer, at("/ip4/203.0.113.7/tcp/4001"));
-        assert!(matches!(sight.judge(&listen, &[]), Reachable::Translated { .. }));
-        assert!(matches!(sight.judge(&[at("/ip4/203.0.113.7/tcp/4001")], &[]), Reachable::Unknown));
-        sight.tested(&at("/ip4/203.0.113.7/tcp/4001"), false);
-        assert!(matches!(sight.judge(&listen, &[]), Reachable::TestFailed { .. }));
+        observed.seen(peer, at("/ip4/203.0.113.7/tcp/4001"));
+        assert!(matches!(observed.judge(&listen, &[]), Reachable::Translated { .. }));
+        assert!(matches!(observed.judge(&[at("/ip4/203.0.113.7/tcp/4001")], &[]), Reachable::Unknown));
+        observed.tested(&at("/ip4/203.0.113.7/tcp/4001"), false);
+        assert!(matches!(observed.judge(&listen, &[]), Reachable::TestFailed { .. }));
         let on_relay = at(&format!("/ip4/198.51.100.1/tcp/1/p2p/{peer}/p2p-circuit"));
-        assert!(matches!(sight.judge(&listen, &[on_relay]), Reachable::TestFailed { .. }));
+        assert!(matches!(observed.judge(&listen, &[on_relay]), Reachable::TestFailed { .. }));
         let proven = [at("/ip4/203.0.113.7/tcp/4001")];
-        assert!(matches!(sight.judge(&proven, &proven), Reachable::Proven { .. }), "there is no router");
-        assert!(sight.judge(&listen, &proven).is_no(), "some routers let in whoever was written to");
-        sight.let_in([198, 51, 100, 9].into());
-        assert!(matches!(sight.judge(&listen, &proven), Reachable::Proven { .. }));
-        assert!(!sight.is_outdated(&proven[0]));
-        sight.seen(peer, at("/ip4/203.0.113.99/tcp/4001"));
-        assert!(sight.is_outdated(&proven[0]), "the provider of access gave us another address");
-        sight.left(&peer);
-        assert!(!sight.is_outdated(&proven[0]), "nobody is there to tell");
+        assert!(matches!(observed.judge(&proven, &proven), Reachable::Proven { .. }), "there is no router");
+        assert!(observed.judge(&listen, &proven).is_no(), "some routers let in whoever was written to");
+        observed.let_in([198, 51, 100, 9].into());
+        assert!(matches!(observed.judge(&listen, &proven), Reachable::Proven { .. }));
+        assert!(!observed.is_outdated(&proven[0]));
+        observed.seen(peer, at("/ip4/203.0.113.99/tcp/4001"));
+        assert!(observed.is_outdated(&proven[0]), "the provider of access gave us another address");
+        observed.left(&peer);
+        assert!(!observed.is_outdated(&proven[0]), "nobody is there to tell");
     }
 
     #[test]
     fn two_peers_tell_how_a_router_maps_ports() {
-        let mut sight = Sight::default();
-        sight.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/4001"));
-        assert_eq!(sight.mapping(), Mapping::Unknown);
-        sight.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/4001"));
-        assert_eq!(sight.mapping(), Mapping::Stable);
-        sight.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/40177"));
-        assert_eq!(sight.mapping(), Mapping::PerPeer);
+        let mut observed = Observations::default();
+        observed.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/4001"));
+        assert_eq!(observed.mapping(), Mapping::Unknown);
+        observed.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/4001"));
+        assert_eq!(observed.mapping(), Mapping::Stable);
+        observed.seen(PeerId::random(), at("/ip4/203.0.113.7/tcp/40177"));
+        assert_eq!(observed.mapping(), Mapping::PerPeer);
     }
 
     #[test]
