@@ -3,15 +3,19 @@
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use serde::{Deserialize, Serialize};
-use sublet_contracts::{Access, CloudToken, Ledger, Market};
+use sublet_contracts::{Access, CloudToken, Credentials, Ledger, Market};
 use sublet_market::{Accept, Bid, MarketEvent, Migration, OrderSignature, Signed, SignedCall, Token};
 
-use super::{deployment::Deployment, error::ChainError, version::Version};
+use super::{
+    deployment::{Deployment, VOUCHERS},
+    error::ChainError,
+    version::Version,
+};
 use crate::{
     calldata::{self, call_for, multicall, signature_bytes, split},
     event,
     grant::Grant,
-    payment_call::{PaymentCall, VOUCHERS, sponsored},
+    payment_call::{PaymentCall, sponsored},
     receipt::Receipt,
     reservation_call::ReservationCall,
     trust_call::TrustCall,
@@ -39,7 +43,7 @@ pub enum Call {
         amount: u128,
         /// The last second of the permit, chain time.
         deadline: u64,
-        /// The wallet's key over [`Chain::permit_digest`](super::Chain::permit_digest).
+        /// The wallet's key over [`TokenClient::permit_digest`](super::TokenClient::permit_digest).
         signature: OrderSignature,
     },
     /// Moves free tokens from the Market into the wallet.
@@ -149,7 +153,7 @@ pub enum Call {
         migration: Migration,
         /// The giver's signature, and the taker's.
         signatures: [OrderSignature; 2],
-        /// The taker's over [`Chain::activation_digest`](super::Chain::activation_digest).
+        /// The taker's over [`activation_digest`](super::MigrationsClient::activation_digest).
         activation: OrderSignature,
     },
     /// Replaces the list of credentials that this key has revoked.
@@ -357,7 +361,7 @@ impl Call {
             Self::ProviderClose { id } => Market::providerCloseCall { id: *id }.abi_encode(),
             Self::Finish { id } => Market::finishCall { id: *id }.abi_encode(),
             Self::FlushBurn => Market::flushBurnCall {}.abi_encode(),
-            Self::PublishStatusList { list } => calldata::publish_status_list(list),
+            Self::PublishStatusList { list } => Credentials::publishCall { list: list.clone() }.abi_encode(),
             Self::Anchor { root, count } => Ledger::anchorCall { root: *root, count: *count }.abi_encode(),
             Self::RecordMove { migration, signatures } => {
                 calldata::record_migration(migration, signatures, None)

@@ -3,8 +3,8 @@
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{B256, Bytes};
 use sublet_contracts::{
-    Application::ApplicationCalls, Application2::Application2Calls, CloudToken, Credentials,
-    Governance::GovernanceCalls, IMigrations, Infra::InfraCalls, Market, Migrations, Treasury::TreasuryCalls,
+    Application::ApplicationCalls, Application2::Application2Calls, CloudToken, Governance::GovernanceCalls,
+    IMigrations, Infra::InfraCalls, Market, Migrations, Treasury::TreasuryCalls,
 };
 use sublet_market::{Migration, OrderSignature, SignedCall};
 
@@ -75,8 +75,4 @@ pub(crate) fn solidity_migration(migration: &Migration) -> IMigrations::Migratio
         performance,
         charge,
     }
-}
-
-pub(crate) fn publish_status_list(list: &Bytes) -> Vec<u8> {
-    Credentials::publishCall { list: list.clone() }.abi_encode()
 }

@@ -1,27 +1,53 @@
 //! The chain client of the node: verified once, reads with time-outs, writes one call at a time.
+//!
+//! [`Chain`] itself has the clock, the Market's state and the transactions. Each other contract or subject has a small client
+//! that borrows it.
+
+pub(crate) mod access;
+pub(crate) mod history;
+pub(crate) mod infra;
+pub(crate) mod migrations;
+pub(crate) mod payments;
+pub(crate) mod reservations;
+mod stake;
+pub(crate) mod token;
+pub(crate) mod uptime;
+pub(crate) mod validators;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use alloy_primitives::{Address, B256, TxKind, U256};
-use sublet_contracts::{CloudToken, IMarket, Market};
+use alloy_primitives::{Address, B256, Bytes, TxKind};
+use sublet_contracts::{CloudToken, Credentials, IMarket, Market};
 use sublet_keys::WalletSigner;
-use sublet_market::{Domain, Maker, lease::Params};
-use tokio::sync::watch;
+use sublet_market::{Domain, Maker, MarketCall, lease::Params};
+use tokio::{sync::watch, time::Instant};
 
-use super::{
+use self::{
+    access::AccessClient, history::HistoryClient, infra::InfraClient, migrations::MigrationsClient,
+    payments::PaymentsClient, reservations::ReservationsClient, token::TokenClient, uptime::UptimeClient,
+    validators::ValidatorsClient,
+};
+use crate::{
     cache::Cache,
-    call::{Call, TxReport},
+    call::{Call, TxReport, report},
     deployment::Deployment,
     error::ChainError,
     lease::{self, Balances, LeaseView},
+    operators,
+    price_feed::PriceFeedClient,
     released::{ContractFault, faults_of},
     rpc::{Head, Rpc},
-    sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
-    time::{ChainTime, HeadClock, SeenHead},
+    scan::Scanner,
+    sender::{GasOracle, Journal, SendOptions, Sender, TxRequest, Unwritten},
+    time::{HeadClock, SeenHead},
+    transport::RpcTransport,
     verify::verify,
     watcher::tempo::Tempo,
 };
-use crate::{call::report, history_cut::Reach, last_receipt::LastReceipt, transport::RpcTransport};
+
+/// How long a receipt is looked for that another node has seen, and the pause in between.
+const RECEIPT_WITHIN: Duration = Duration::from_secs(10);
+const RECEIPT_POLL: Duration = Duration::from_millis(500);
 
 /// How the chain is talked to.
 #[derive(Debug, Clone)]
@@ -68,8 +94,7 @@ struct Inner {
     sender: Sender,
     clock: HeadClock,
     tempo: Tempo,
-    cache: Cache,
-    reach: Reach,
+    scanner: Scanner,
     native_price: u128,
 }
 
@@ -99,12 +124,14 @@ impl Chain {
         }
         verify(&rpc, &deployment).await?;
         let cache = Cache::new(options.cache, deployment.domain().separator());
-        rpc.last_receipt = Arc::new(LastReceipt::open(cache.clone()));
+        rpc.share_last_receipt(cache.clone());
         let clock = HeadClock::new(rpc.credible_head(&deployment).await?);
         let sender =
             Sender::new(rpc.clone(), signer.into(), deployment.chain_id, options.send, options.journal);
-        let (tempo, reach, native_price) = (Tempo::default(), Reach::new(options.warn), options.native_price);
-        Ok(Self(Arc::new(Inner { rpc, deployment, sender, clock, tempo, cache, reach, native_price })))
+        let scanner = Scanner::new(rpc.clone(), cache, deployment.block, options.warn);
+        let tempo = Tempo::default();
+        let native_price = options.native_price;
+        Ok(Self(Arc::new(Inner { rpc, deployment, sender, clock, tempo, scanner, native_price })))
     }
 
     /// The contracts.
@@ -151,20 +178,8 @@ impl Chain {
         &self.0.sender
     }
 
-    pub(crate) fn tempo(&self) -> &Tempo {
-        &self.0.tempo
-    }
-
-    pub(crate) fn native_price(&self) -> u128 {
-        self.0.native_price
-    }
-
-    pub(crate) fn cache(&self) -> &Cache {
-        &self.0.cache
-    }
-
-    pub(crate) fn reach(&self) -> &Reach {
-        &self.0.reach
+    fn scanner(&self) -> &Scanner {
+        &self.0.scanner
     }
 
     pub(crate) fn clock(&self) -> &HeadClock {
@@ -182,6 +197,12 @@ impl Chain {
     #[must_use]
     pub fn newest(&self) -> SeenHead {
         self.0.clock.newest()
+    }
+
+    /// How long the watcher has looked for a new block in vain. A rest does not count.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        self.newest().age().min(self.tempo().awake_for())
     }
 
     /// Follows the newest head; a slow reader sees the newest one only.
@@ -261,13 +282,6 @@ impl Chain {
         faults_of(self.rpc(), self.deployment()).await
     }
 
-    /// How much the Market may take from the wallet of `owner`, in base units.
-    pub async fn allowance(&self, owner: Address) -> Result<u128, ChainError> {
-        let call = CloudToken::allowanceCall { owner, spender: self.0.deployment.market };
-        let allowance: U256 = self.0.rpc.view("CloudToken.allowance", self.0.deployment.token, call).await?;
-        Ok(self.deployment().unit().base_units(allowance.saturating_to()))
-    }
-
     /// Whether `key` may act for `maker`: as its operator, or as the holder of the voucher that it is.
     pub async fn is_operator(&self, maker: Address, key: Address) -> Result<bool, ChainError> {
         self.0
@@ -276,32 +290,33 @@ impl Chain {
             .await
     }
 
+    /// Whether each key may act for the maker beside it, in their order; 256 pairs are few enough for every endpoint.
+    pub async fn are_operators(&self, pairs: &[(Address, Address)]) -> Result<Vec<bool>, ChainError> {
+        // The plain question is answered even where programs are refused.
+        if let [(maker, key)] = pairs {
+            return Ok(vec![self.is_operator(*maker, *key).await?]);
+        }
+        operators::are_operators(self.rpc(), self.deployment().signers(), pairs).await
+    }
+
     /// Whether what `signer` signed counts as the maker's: it is its own key or an operator's.
     pub async fn signs_for(&self, maker: Address, signer: Address) -> Result<bool, ChainError> {
         Ok(signer == maker || self.is_operator(maker, signer).await?)
     }
 
-    /// What so much gas and so many bytes of call data cost at most now, in wei.
+    /// The bits of the credentials that an issuer has revoked, compressed by GZIP; nothing for an issuer that has revoked
+    /// none.
     ///
     /// # Errors
-    /// The RPC does not answer, or gas costs more than this node may pay.
-    pub async fn price_of(&self, gas: u64, bytes: usize) -> Result<u128, ChainError> {
-        self.0.sender.price(gas, bytes).await
-    }
-
-    /// The native balance of the key that sends the transactions, in wei.
-    pub async fn gas_balance(&self) -> Result<u128, ChainError> {
-        self.0.rpc.balance(self.address()).await
+    /// The network has no such contract, or the RPC does not answer.
+    pub async fn status_list(&self, issuer: Address) -> Result<Bytes, ChainError> {
+        let contract = self.deployment().credentials()?;
+        self.rpc().view("Credentials.statusList", contract, Credentials::statusListCall { issuer }).await
     }
 
     /// Whether there is a contract at `address`.
     pub async fn has_code(&self, address: Address) -> Result<bool, ChainError> {
         self.0.rpc.has_code(address).await
-    }
-
-    /// Whether transactions cost nothing, as on many private chains.
-    pub async fn is_gas_free(&self) -> Result<bool, ChainError> {
-        Ok(self.0.rpc.gas_price().await? == 0)
     }
 
     /// Carries out one call: simulates it, sends it, and waits until it is mined. Calls queue; each is sent
@@ -313,20 +328,107 @@ impl Chain {
     /// [`ChainError::Reverted`] before anything was sent, [`ChainError::Failed`] for a transaction that was mined and
     /// failed, [`ChainError::Unconfirmed`] when it is unclear whether the call was carried out.
     pub async fn execute(&self, call: Call) -> Result<TxReport, ChainError> {
-        let (to, input) = call.encode(&self.0.deployment)?;
-        let at_stake = self.at_stake(&call, self.0.native_price).await?;
-        self.send(TxRequest { call: call.name(), to: TxKind::Call(to), input, value: 0, at_stake }).await
+        let order = Box::pin(self.tx_request(&call)).await?;
+        let receipt = Box::pin(self.0.sender.send(&order, None)).await?;
+        self.tempo().follow_closely();
+        report(order.call, &receipt, self.0.deployment.market)
     }
 
-    async fn send(&self, order: TxRequest) -> Result<TxReport, ChainError> {
-        let receipt = Box::pin(self.0.sender.send(&order)).await?;
-        self.follow_closely();
-        report(order.call, &receipt, self.0.deployment.market)
+    /// The transaction for a call, with the maximum that it may cost.
+    pub(crate) async fn tx_request(&self, call: &Call) -> Result<TxRequest, ChainError> {
+        let (to, input) = call.encode(&self.0.deployment)?;
+        let at_stake = stake::at_stake(self, call, self.0.native_price).await?;
+        Ok(TxRequest { call: call.name(), to: TxKind::Call(to), input, value: 0, at_stake })
+    }
+
+    /// What this node's key signs to have `call` made by somebody else until `valid_until`, chain time. The same call until
+    /// the same second is one, and is made once.
+    #[must_use]
+    pub fn to_sign(&self, call: &Call, valid_until: u64) -> MarketCall {
+        let data = call.data(self.deployment().market, &self.deployment().unit());
+        MarketCall { from: self.address(), data, valid_until, salt: 0 }
+    }
+
+    /// What a transaction has done that somebody else says to have sent. Their endpoint may know it before ours.
+    /// The fee is 0 unless this key has paid it.
+    ///
+    /// # Errors
+    /// None is known by that hash, or it has failed.
+    pub async fn report_of(&self, call: &'static str, hash: B256) -> Result<TxReport, ChainError> {
+        let started = Instant::now();
+        while started.elapsed() < RECEIPT_WITHIN {
+            match self.rpc().own_receipt(hash).await? {
+                Some(receipt) => {
+                    let report = report(call, &receipt, self.deployment().market)?;
+                    let fee_wei = if receipt.from == self.address() { report.fee_wei } else { 0 };
+                    return Ok(TxReport { fee_wei, ..report });
+                }
+                None => tokio::time::sleep(RECEIPT_POLL).await,
+            }
+        }
+        Err(ChainError::Unconfirmed { call, hash, nonce: 0, seconds: RECEIPT_WITHIN.as_secs() })
     }
 }
 
-impl ChainTime for Chain {
-    fn now(&self) -> u64 {
-        Self::now(self)
+/// The clients for single contracts and subjects.
+impl Chain {
+    /// Roles on leases, and organisations.
+    pub fn access(&self) -> AccessClient<'_> {
+        AccessClient(self)
+    }
+
+    /// Past transfers, leases and blocks.
+    pub fn history(&self) -> HistoryClient<'_> {
+        HistoryClient(self)
+    }
+
+    /// On-chain applications.
+    pub fn infra(&self) -> InfraClient<'_> {
+        InfraClient(self)
+    }
+
+    /// The records of migrations.
+    pub fn migrations(&self) -> MigrationsClient<'_> {
+        MigrationsClient(self)
+    }
+
+    /// Relayed orders, vouchers and interruptible leases.
+    pub fn payments(&self) -> PaymentsClient<'_> {
+        PaymentsClient(self)
+    }
+
+    /// Reserved capacity.
+    pub fn reservations(&self) -> ReservationsClient<'_> {
+        ReservationsClient(self)
+    }
+
+    /// The market's token.
+    pub fn token(&self) -> TokenClient<'_> {
+        TokenClient(self)
+    }
+
+    /// Uptime promises.
+    pub fn uptime(&self) -> UptimeClient<'_> {
+        UptimeClient(self)
+    }
+
+    /// Validators and their committees.
+    pub fn validators(&self) -> ValidatorsClient<'_> {
+        ValidatorsClient(self)
+    }
+
+    /// Price feeds.
+    pub fn price_feeds(&self) -> PriceFeedClient<'_> {
+        PriceFeedClient(&self.0.rpc)
+    }
+
+    /// What this key's transactions cost.
+    pub fn gas(&self) -> &GasOracle {
+        self.0.sender.gas()
+    }
+
+    /// How closely the watcher follows the chain.
+    pub fn tempo(&self) -> &Tempo {
+        &self.0.tempo
     }
 }

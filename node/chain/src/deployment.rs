@@ -10,11 +10,17 @@ use sublet_market::{
     token::{BOOK_DECIMALS, is_symbol},
 };
 
-use super::{error::ChainError, market_v1};
-use crate::error::clip;
+use crate::{
+    error::{ChainError, clip},
+    market_v1,
+};
 
-/// The name of the Ledger among the contracts beside the Market.
-pub(crate) const LEDGER: &str = "ledger";
+/// Names among the companions.
+pub(crate) const DEPOSITS: &str = "deposits";
+pub(crate) const VOUCHERS: &str = "vouchers";
+pub(crate) const RECLAIMS: &str = "reclaims";
+/// The feed's name among the companions, where releases that do not know it keep it.
+const PRICE_FEED: &str = "price_feed";
 
 /// The contracts of one market, as `deployment.json` names them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,7 +109,55 @@ impl Deployment {
     /// # Errors
     /// The network has none yet.
     pub fn ledger(&self) -> Result<Address, ChainError> {
-        self.companion(LEDGER)
+        self.companion("ledger")
+    }
+
+    /// The contract that keeps issuers' status lists.
+    ///
+    /// # Errors
+    /// The network has none yet.
+    pub fn credentials(&self) -> Result<Address, ChainError> {
+        self.companion("credentials")
+    }
+
+    /// The address of the contract for reserved capacity.
+    ///
+    /// # Errors
+    /// The market has none yet.
+    pub fn reservations(&self) -> Result<Address, ChainError> {
+        self.companion("reservations")
+    }
+
+    pub(crate) fn access(&self) -> Result<Address, ChainError> {
+        self.companion("access")
+    }
+
+    pub(crate) fn migrations(&self) -> Result<Address, ChainError> {
+        self.companion("migrations")
+    }
+
+    /// Fails unless leases on this market can be interruptible.
+    ///
+    /// # Errors
+    /// It has no `Reclaims`.
+    pub fn require_reclaims(&self) -> Result<(), ChainError> {
+        self.companion(RECLAIMS).map(drop)
+    }
+
+    /// The contract whose `isOperator` says which keys sign for an account. `Vouchers` adds holders to the Market's answer.
+    pub(crate) fn signers(&self) -> Address {
+        self.companions.get(VOUCHERS).copied().unwrap_or(self.market)
+    }
+
+    /// The price feed that the market names, if any.
+    #[must_use]
+    pub fn price_feed(&self) -> Option<Address> {
+        self.companions.get(PRICE_FEED).copied()
+    }
+
+    /// Names a price feed, in place of an earlier one.
+    pub fn set_price_feed(&mut self, feed: Address) {
+        self.companions.insert(PRICE_FEED.to_owned(), feed);
     }
 
     /// Reads the file.

@@ -1,6 +1,6 @@
 //! Errors of the chain client, each with its remedy.
 
-use std::path::PathBuf;
+use std::{error::Error, path::PathBuf, sync::Arc};
 
 use alloy_primitives::{Address, B256};
 use sublet_market::text;
@@ -258,7 +258,7 @@ pub enum ChainError {
     },
     /// What is to be sent cannot be written down first.
     #[error("nothing was sent, because the transaction cannot be recorded first: {0}")]
-    Journal(String),
+    Journal(JournalError),
     /// Another transaction of the same key took the nonce: this one will never be mined.
     #[error(
         "another transaction took nonce {nonce} of {address}, so {call} was not carried out: \
@@ -435,8 +435,20 @@ impl ChainError {
     }
 }
 
-pub(crate) fn unreadable_log(reason: String) -> ChainError {
-    ChainError::Decode { what: "a log", reason }
+/// The error of the storage behind a [`Journal`](crate::Journal), which is defined above this crate.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}")]
+pub struct JournalError(Arc<dyn Error + Send + Sync>);
+
+impl JournalError {
+    /// Wraps the storage's own error.
+    pub fn new(error: impl Error + Send + Sync + 'static) -> Self {
+        Self(Arc::new(error))
+    }
+}
+
+pub(crate) fn unreadable_log(reason: impl ToString) -> ChainError {
+    ChainError::Decode { what: "a log", reason: reason.to_string() }
 }
 
 /// The first line of a foreign text, cut to a bearable length and fit for a terminal.

@@ -1,7 +1,10 @@
 //! Decodes the Market's log entries into [`MarketEvent`]s.
 
-use alloy::{rpc::types::Log, sol_types::SolEventInterface as _};
-use alloy_primitives::U256;
+use alloy::{
+    rpc::types::{Filter, Log},
+    sol_types::{SolEvent, SolEventInterface as _},
+};
+use alloy_primitives::{Address, U256};
 use sublet_contracts::{
     Market::{self, MarketEvents},
     end_reason,
@@ -97,4 +100,9 @@ fn amount(value: U256) -> Result<u128, ChainError> {
 
 fn wrong(reason: &str) -> ChainError {
     ChainError::Decode { what: "an event of the Market", reason: reason.to_owned() }
+}
+
+/// The filter for one kind of event of a contract.
+pub(crate) fn filter<E: SolEvent>(contract: Address) -> Filter {
+    Filter::new().address(contract).event_signature(E::SIGNATURE_HASH)
 }

@@ -9,18 +9,15 @@
 use std::time::Duration;
 
 use alloy::{
-    eips::BlockId,
-    primitives::TxHash,
-    providers::Provider as _,
-    rpc::types::{Filter, TransactionRequest},
-    sol_types::{SolCall as _, SolEvent as _},
+    eips::BlockId, primitives::TxHash, providers::Provider as _, rpc::types::TransactionRequest,
+    sol_types::SolCall as _,
 };
 use alloy_primitives::{Address, B256, U256};
 use serde_json::{Value, json};
 use sublet_contracts::CloudToken;
 use tokio::time::Instant;
 
-use super::{deployment::Deployment, error::ChainError, rpc::Rpc};
+use super::{deployment::Deployment, error::ChainError, event, rpc::Rpc};
 
 /// Gas that lasts for thousands of transactions: 10 of the chain's native currency.
 pub const FAUCET_GAS_WEI: u128 = 10_000_000_000_000_000_000;
@@ -44,11 +41,7 @@ pub async fn faucet(
     wei: u128,
 ) -> Result<B256, ChainError> {
     let rpc = devnet(rpc_url).await?;
-    let actual = rpc.chain_id().await?;
-    if actual != deployment.chain_id {
-        let (expected, url) = (deployment.chain_id, rpc.label().to_owned());
-        return Err(ChainError::WrongChain { expected, actual, url });
-    }
+    rpc.require_chain(deployment.chain_id).await?;
     top_up(&rpc, to, wei).await?;
     let holder = supply_holder(&rpc, deployment.token).await?;
     let coins = deployment.unit().coins(ctk);
@@ -59,7 +52,7 @@ pub async fn faucet(
         TransactionRequest::default().from(holder).to(deployment.token).input(call.abi_encode().into());
     let deadline = Instant::now() + MINED_WITHIN;
     loop {
-        let nonce = count(&rpc, holder, BlockId::pending()).await?;
+        let nonce = rpc.nonce(holder, BlockId::pending()).await?;
         let sending = rpc
             .provider()
             .raw_request::<_, TxHash>("eth_sendTransaction".into(), (request.clone().nonce(nonce),));
@@ -70,7 +63,7 @@ pub async fn faucet(
                 }
             }
             Err(refusal @ ChainError::Rpc { .. }) => {
-                if count(&rpc, holder, BlockId::pending()).await? <= nonce {
+                if rpc.nonce(holder, BlockId::pending()).await? <= nonce {
                     return Err(refusal);
                 }
             }
@@ -116,16 +109,10 @@ async fn decree(rpc: &Rpc, method: &'static str, params: Value) -> Result<(), Ch
 
 /// Whom the token's supply was minted to.
 async fn supply_holder(rpc: &Rpc, token: Address) -> Result<Address, ChainError> {
-    let minted =
-        Filter::new().address(token).event_signature(CloudToken::Transfer::SIGNATURE_HASH).topic1(B256::ZERO);
+    let minted = event::filter::<CloudToken::Transfer>(token).topic1(B256::ZERO);
     let logs = rpc.logs(&minted, 0, rpc.block_number().await?).await?;
     let holder = logs.first().and_then(|log| log.topics().get(2)).map(|topic| Address::from_word(*topic));
     holder.ok_or(ChainError::Decode { what: "the token's first transfer", reason: "there is none".into() })
-}
-
-/// How many transactions of an account a block has behind it.
-async fn count(rpc: &Rpc, account: Address, block: BlockId) -> Result<u64, ChainError> {
-    rpc.ask("eth_getTransactionCount", rpc.provider().get_transaction_count(account).block_id(block)).await
 }
 
 /// Waits for a transfer. `false` if another transaction has replaced it.
@@ -149,7 +136,7 @@ async fn is_mined(
                 let seconds = MINED_WITHIN.as_secs();
                 return Err(ChainError::Unconfirmed { call: "faucet", hash, nonce, seconds });
             }
-            None => is_nonce_used = count(rpc, holder, BlockId::latest()).await? > nonce,
+            None => is_nonce_used = rpc.nonce(holder, BlockId::latest()).await? > nonce,
         }
         tokio::time::sleep(POLL).await;
     }

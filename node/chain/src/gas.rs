@@ -2,7 +2,7 @@
 //! tiny programs, which needs no contract, no balance and no state override.
 //!
 //! A call that can be simulated is estimated as it is. This is for those that cannot be yet, such as a deposit that nobody has
-//! signed: its [`Work`] is a fact of our contracts, and [`Chain::gas_schedule`](crate::Chain::gas_schedule) prices it.
+//! signed: its [`Work`] is a fact of our contracts, and [`GasOracle::schedule`](crate::GasOracle::schedule) prices it.
 
 use std::time::Duration;
 
@@ -10,9 +10,6 @@ use alloy::{network::TransactionBuilder as _, providers::Provider as _, rpc::typ
 use alloy_primitives::{Address, Bytes, TxKind, keccak256};
 
 use crate::{error::ChainError, rpc::Rpc};
-
-/// How long a measured schedule is used.
-pub(crate) const SCHEDULE_LIFE: Duration = Duration::from_secs(3_600);
 
 /// How often each probe repeats its operation: enough to dwarf the few percent by which endpoints round an estimate up.
 const PROBED_BYTES: u16 = 1_024;
@@ -42,6 +39,10 @@ impl Work {
     /// One transaction that does nothing.
     pub const TRANSACTION: Self =
         Self { transactions: 1, data_bytes: 0, new_slots: 0, new_accounts: 0, code_bytes: 0, execution: 0 };
+
+    /// All transactions of a short lease: its settlement, its activation, a claim and its end.
+    pub const TRADE: Self =
+        Self { transactions: 4, data_bytes: 1_000, new_slots: 3, execution: 60_000, ..Self::TRANSACTION };
 }
 
 /// A chain's prices, in gas.
@@ -106,6 +107,16 @@ impl GasSchedule {
             execution_percent: (read.saturating_mul(100) / READ_GAS).max(100),
         }
     }
+
+    /// Measures the prices, by six requests.
+    pub(crate) async fn measure(rpc: &Rpc, from: Address) -> Result<Self, ChainError> {
+        let mut estimates = [None; 6];
+        let asked = probes().map(|(to, input)| estimate_probe(rpc, from, to, input.into()));
+        for (estimate, answer) in estimates.iter_mut().zip(futures::future::join_all(asked).await) {
+            *estimate = answer?;
+        }
+        Ok(Self::of(estimates))
+    }
 }
 
 /// An empty call and one with data; an empty creation, and those that fill slots, deploy code and read state.
@@ -130,29 +141,26 @@ fn probes() -> [(TxKind, Vec<u8>); 6] {
     ]
 }
 
-impl Rpc {
-    /// Measures the prices, by six requests.
-    pub(crate) async fn gas_schedule(&self, from: Address) -> Result<GasSchedule, ChainError> {
-        let mut estimates = [None; 6];
-        let asked = probes().map(|(to, input)| self.estimate_probe(from, to, input.into()));
-        for (estimate, answer) in estimates.iter_mut().zip(futures::future::join_all(asked).await) {
-            *estimate = answer?;
-        }
-        Ok(GasSchedule::of(estimates))
-    }
+/// `None` if the endpoint refuses, as that of a chain does on which only some may create contracts.
+async fn estimate_probe(
+    rpc: &Rpc,
+    from: Address,
+    to: TxKind,
+    input: Bytes,
+) -> Result<Option<u64>, ChainError> {
+    let mut request = TransactionRequest::default().with_from(from).with_input(input);
+    request.set_kind(to);
+    let asked = rpc.provider().estimate_gas(request);
+    Ok(Box::pin(rpc.ask_plainly("eth_estimateGas", asked)).await?.ok())
+}
 
-    /// `None` if the endpoint refuses, as that of a chain does on which only some may create contracts.
-    async fn estimate_probe(
-        &self,
-        from: Address,
-        to: TxKind,
-        input: Bytes,
-    ) -> Result<Option<u64>, ChainError> {
-        let mut request = TransactionRequest::default().with_from(from).with_input(input);
-        request.set_kind(to);
-        let asked = self.provider().estimate_gas(request);
-        Ok(Box::pin(self.ask_plainly("eth_estimateGas", asked)).await?.ok())
-    }
+/// What gas costs now in wei, and the prices of operations, for a command that has no connection to a market.
+///
+/// # Errors
+/// The endpoint leaves a request unanswered for `timeout`.
+pub async fn read_gas_prices(url: &str, timeout: Duration) -> Result<(u128, GasSchedule), ChainError> {
+    let rpc = Rpc::new(url, timeout)?;
+    tokio::try_join!(rpc.gas_price(), Box::pin(GasSchedule::measure(&rpc, Address::ZERO)))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy::sol_types::SolCall;
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256};
 use sublet_contracts::{Application as Contract, Infra, Reservations, Sla, Treasury, Validators, Vouchers};
 use sublet_market::{
     LeaseState,
@@ -11,12 +11,10 @@ use sublet_market::{
     reserved::{CLAIM_AFTER, HOUR, ReservationId},
 };
 
-use crate::{client::Chain, error::ChainError, payment_call::VOUCHERS};
+use crate::{client::Chain, deployment::VOUCHERS, error::ChainError};
 
-/// Items that one request reads.
-const PAGE: usize = 100;
-/// Items of one list that are read at all, so that an endpoint cannot keep it going.
-const MAX_LISTED: usize = 100_000;
+/// What is read, for error messages.
+const ANSWER: &str = "the answer of a replaced contract";
 /// `IApplication.Module.Topology`, whose manager writes the specification.
 const TOPOLOGY: u8 = 2;
 
@@ -124,9 +122,8 @@ impl<'a> ReplacedContracts<'a> {
         let mut left = Vec::new();
         let Some(contract) = self.address(VOUCHERS) else { return Ok(left) };
         let coin = self.chain.deployment().unit().coin();
-        let all =
-            self.pages(contract, |skip, count| Vouchers::vouchersOfCall { sponsor, skip, count }).await?;
-        for one in all {
+        let issued = |skip, count| Vouchers::vouchersOfCall { sponsor, skip, count };
+        for one in self.chain.rpc().view_list(ANSWER, contract, issued).await? {
             let is_open = now < one.terms.end || one.free.to::<u128>() >= coin;
             if is_open || (one.refunded < one.cap && self.has_prepaid(one.account, now).await?) {
                 left.push(Leftover::SponsoredVoucher(one.account));
@@ -137,7 +134,7 @@ impl<'a> ReplacedContracts<'a> {
 
     /// Whether a lease may still return rent to an account.
     async fn has_prepaid(&self, account: Address, now: u64) -> Result<bool, ChainError> {
-        let leases = Box::pin(self.chain.leases_of(account)).await?;
+        let leases = Box::pin(self.chain.history().leases_of(account)).await?;
         Ok(leases.iter().any(|lease| {
             let is_paid_ahead = now < u64::from(lease.view.funded_until);
             lease.view.state == LeaseState::Opened
@@ -148,24 +145,23 @@ impl<'a> ReplacedContracts<'a> {
     async fn reservations(&self, account: Address, now: u64) -> Result<Vec<Leftover>, ChainError> {
         let mut left = Vec::new();
         let Some(contract) = self.address("reservations") else { return Ok(left) };
-        let issued =
-            self.pages(contract, |skip, count| Reservations::issuedByCall { provider: account, skip, count });
-        for series in issued.await? {
+        let rpc = self.chain.rpc();
+        let issued = |skip, count| Reservations::issuedByCall { provider: account, skip, count };
+        for series in rpc.view_list(ANSWER, contract, issued).await? {
             if series.claimed < series.terms.length {
                 left.push(Leftover::Series(series.number));
             }
         }
         let end_of = |id: ReservationId, start: u64| start.saturating_add(u64::from(id.until) * HOUR);
-        let held = self.pages(contract, |skip, count| Reservations::holdingsOfCall { account, skip, count });
-        for one in held.await? {
+        let held = |skip, count| Reservations::holdingsOfCall { account, skip, count };
+        for one in rpc.view_list(ANSWER, contract, held).await? {
             let id = ReservationId::of_token(one.id.saturating_to());
             if now < end_of(id, one.series.terms.start) {
                 left.push(Leftover::Reservation(id));
             }
         }
-        let redeemed =
-            self.pages(contract, |skip, count| Reservations::redemptionsOfCall { account, skip, count });
-        for one in redeemed.await? {
+        let redeemed = |skip, count| Reservations::redemptionsOfCall { account, skip, count };
+        for one in rpc.view_list(ANSWER, contract, redeemed).await? {
             let id = ReservationId::of_token(one.id);
             if one.holder != account || left.contains(&Leftover::Reservation(id)) {
                 continue;
@@ -221,22 +217,6 @@ impl<'a> ReplacedContracts<'a> {
     }
 
     async fn ask<C: SolCall + Send>(&self, contract: Address, call: C) -> Result<C::Return, ChainError> {
-        self.chain.rpc().view("the answer of a replaced contract", contract, call).await
-    }
-
-    async fn pages<T: Send, C: SolCall<Return = Vec<T>> + Send>(
-        &self,
-        contract: Address,
-        call: impl Fn(U256, U256) -> C + Send,
-    ) -> Result<Vec<T>, ChainError> {
-        let mut all = Vec::new();
-        loop {
-            let page = self.ask(contract, call(U256::from(all.len()), U256::from(PAGE))).await?;
-            let is_last = page.len() < PAGE;
-            all.extend(page);
-            if is_last || all.len() >= MAX_LISTED {
-                return Ok(all);
-            }
-        }
+        self.chain.rpc().view(ANSWER, contract, call).await
     }
 }

@@ -10,7 +10,7 @@ use alloy::{
 use alloy_primitives::{Address, Bytes};
 use sublet_contracts::Market;
 
-use super::{client::Chain, error::ChainError};
+use super::{error::ChainError, rpc::Rpc};
 
 /// What follows the call's selector. The Market's address and the pairs of maker and key come after it, 32 bytes each;
 /// it returns a byte for each pair: 1 for an operator.
@@ -29,23 +29,20 @@ const PROGRAM: [u8; 70] = [
 ];
 const PUSH4: u8 = 0x63;
 
-impl Chain {
-    /// Whether each key may act for the maker beside it, in their order; 256 pairs are few enough for every endpoint.
-    pub async fn are_operators(&self, pairs: &[(Address, Address)]) -> Result<Vec<bool>, ChainError> {
-        // The plain question is answered even where programs are refused.
-        if let [(maker, key)] = pairs {
-            return Ok(vec![self.is_operator(*maker, *key).await?]);
-        }
-        let mut code = [&[PUSH4], Market::isOperatorCall::SELECTOR.as_slice(), &PROGRAM].concat();
-        code.extend(self.deployment().signers().abi_encode());
-        pairs.iter().for_each(|pair| code.extend(pair.abi_encode()));
-        let rpc = self.rpc();
-        let request = TransactionRequest::default().with_deploy_code(code);
-        let answers: Bytes = rpc.ask("eth_call", rpc.provider().call(request)).await?;
-        if answers.len() != pairs.len() {
-            let reason = format!("{} answers to {} questions", answers.len(), pairs.len());
-            return Err(ChainError::Decode { what: "operators", reason });
-        }
-        Ok(answers.iter().map(|answer| *answer == 1).collect())
+/// Asks the contract `signers` about each pair of maker and key.
+pub(crate) async fn are_operators(
+    rpc: &Rpc,
+    signers: Address,
+    pairs: &[(Address, Address)],
+) -> Result<Vec<bool>, ChainError> {
+    let mut code = [&[PUSH4], Market::isOperatorCall::SELECTOR.as_slice(), &PROGRAM].concat();
+    code.extend(signers.abi_encode());
+    pairs.iter().for_each(|pair| code.extend(pair.abi_encode()));
+    let request = TransactionRequest::default().with_deploy_code(code);
+    let answers: Bytes = rpc.ask("eth_call", rpc.provider().call(request)).await?;
+    if answers.len() != pairs.len() {
+        let reason = format!("{} answers to {} questions", answers.len(), pairs.len());
+        return Err(ChainError::Decode { what: "operators", reason });
     }
+    Ok(answers.iter().map(|answer| *answer == 1).collect())
 }

@@ -2,63 +2,43 @@
 
 use crate::{call::TxReport, error::ChainError};
 
-/// The items that are still to be sent. The first attempt takes all, and each refusal halves the number.
-pub(crate) struct Parts<'a, T> {
-    rest: &'a [T],
-    size: usize,
-}
-
-impl<'a, T> Parts<'a, T> {
-    pub(crate) fn of(items: &'a [T]) -> Self {
-        Self { rest: items, size: items.len() }
-    }
-
-    /// What the next transaction is to carry.
-    pub(crate) fn current(&self) -> &'a [T] {
-        &self.rest[..self.size.min(self.rest.len())]
-    }
-
-    /// Takes the outcome of that transaction, and gives its report if it was the last.
-    pub(crate) fn advance(
-        &mut self,
-        sent: Result<TxReport, ChainError>,
-    ) -> Result<Option<TxReport>, ChainError> {
-        let count = self.current().len();
-        match sent {
-            Ok(report) => {
-                self.rest = &self.rest[count..];
-                Ok(self.rest.is_empty().then_some(report))
-            }
+/// The first attempt takes all items, and each refusal halves the number. Returns the report of the last transaction.
+pub(crate) async fn send_in_parts<'a, T, F: Future<Output = Result<TxReport, ChainError>>>(
+    mut rest: &'a [T],
+    send: impl Fn(&'a [T]) -> F,
+) -> Result<TxReport, ChainError> {
+    let mut size = rest.len();
+    loop {
+        let count = size.min(rest.len());
+        match Box::pin(send(&rest[..count])).await {
+            Ok(report) if count == rest.len() => return Ok(report),
+            Ok(_) => rest = &rest[count..],
             // Some clients use the same words for a call above their gas limit and for a sender that cannot pay.
             Err(ChainError::Rpc { method: "eth_estimateGas", .. } | ChainError::GasMoney { .. })
                 if count > 1 =>
             {
-                self.size = count / 2;
-                Ok(None)
+                size = count / 2
             }
-            Err(error) => Err(error),
+            Err(error) => return Err(error),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use parking_lot::Mutex;
+
     use super::*;
 
-    #[test]
-    fn a_list_that_needs_too_much_gas_is_halved_until_one_item_is_left() {
-        let refused = || {
-            Err(ChainError::Rpc {
-                url: String::new(),
-                method: "eth_estimateGas",
-                reason: "out of gas".into(),
-            })
+    #[tokio::test]
+    async fn a_list_that_needs_too_much_gas_is_halved_until_one_item_is_left() {
+        let tried = Mutex::new(Vec::new());
+        let refuse = |part: &[u8]| {
+            tried.lock().push(part.to_vec());
+            let reason = "out of gas".into();
+            std::future::ready(Err(ChainError::Rpc { url: String::new(), method: "eth_estimateGas", reason }))
         };
-        let mut parts = Parts::of(&[1, 2, 3, 4, 5]);
-        for expected in [&[1, 2][..], &[1]] {
-            assert!(parts.advance(refused()).unwrap().is_none());
-            assert_eq!(parts.current(), expected);
-        }
-        assert!(parts.advance(refused()).is_err());
+        assert!(send_in_parts(&[1, 2, 3, 4, 5], refuse).await.is_err());
+        assert_eq!(tried.into_inner(), [vec![1, 2, 3, 4, 5], vec![1, 2], vec![1]]);
     }
 }

@@ -15,13 +15,9 @@ use sublet_market::{
 
 use crate::{
     calldata::{call_for, multicall, signature_bytes, split},
-    deployment::Deployment,
+    deployment::{DEPOSITS, Deployment, RECLAIMS, VOUCHERS},
     error::ChainError,
 };
-
-pub(crate) const DEPOSITS: &str = "deposits";
-pub(crate) const VOUCHERS: &str = "vouchers";
-pub(crate) const RECLAIMS: &str = "reclaims";
 
 /// One such transaction. Amounts are base units.
 #[derive(Debug, Clone, Serialize, Deserialize)]

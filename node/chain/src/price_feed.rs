@@ -12,10 +12,8 @@ use alloy_primitives::{Address, aliases::U80};
 use sublet_market::pricing::feed::Round;
 
 pub use self::history::FeedHistory;
-use crate::{client::Chain, deployment::Deployment, error::ChainError, rpc::Rpc};
+use crate::{error::ChainError, rpc::Rpc};
 
-/// The feed's name among the companions, where releases that do not know it keep it.
-const PRICE_FEED: &str = "price_feed";
 /// Earlier rounds that are read at most, by one request each.
 const ROUNDS_READ: usize = 32;
 
@@ -31,41 +29,32 @@ sol! {
         returns (uint80 roundId, int256 answer, uint256 startedAt, uint256 updatedAt, uint80 answeredInRound);
 }
 
-impl Deployment {
-    /// The price feed that the market names, if any.
-    #[must_use]
-    pub fn price_feed(&self) -> Option<Address> {
-        self.companions.get(PRICE_FEED).copied()
-    }
+/// Reads price feeds.
+#[derive(Debug, Clone, Copy)]
+pub struct PriceFeedClient<'a>(pub(crate) &'a Rpc);
 
-    /// Names a price feed, in place of an earlier one.
-    pub fn set_price_feed(&mut self, feed: Address) {
-        self.companions.insert(PRICE_FEED.to_owned(), feed);
-    }
-}
-
-impl Chain {
+impl PriceFeedClient<'_> {
     /// The newest answer of a feed, unjudged.
     ///
     /// # Errors
     /// The endpoint does not answer, or there is no feed at this address.
-    pub async fn price_round(&self, feed: Address) -> Result<Round, ChainError> {
-        Ok(round(self.rpc(), feed).await?.1)
+    pub async fn price_round(self, feed: Address) -> Result<Round, ChainError> {
+        Ok(round(self.0, feed).await?.1)
     }
 
     /// The same, and adds to `history` the recent rounds that it lacks. That takes requests only at first and after a pause.
     ///
     /// # Errors
     /// The same. A feed that does not tell its earlier rounds is no error.
-    pub async fn follow_price(&self, feed: Address, history: &mut FeedHistory) -> Result<Round, ChainError> {
-        let (newest, latest) = round(self.rpc(), feed).await?;
+    pub async fn follow_price(self, feed: Address, history: &mut FeedHistory) -> Result<Round, ChainError> {
+        let (newest, latest) = round(self.0, feed).await?;
         // An endpoint's error may have cut the last reading short.
         if [newest, newest.saturating_sub(1)].into_iter().any(|id| history.updated_at(id).is_none()) {
             let mut later = latest.updated_at;
             for id in (1..newest).rev().take(ROUNDS_READ) {
                 let updated_at = match history.updated_at(id) {
                     Some(known) => known,
-                    None => Box::pin(time_of_round(self.rpc(), feed, id)).await?,
+                    None => Box::pin(time_of_round(self.0, feed, id)).await?,
                 };
                 if !(1..=later).contains(&updated_at) {
                     break;
@@ -81,7 +70,7 @@ impl Chain {
     }
 }
 
-/// [`Chain::price_round`] where there is no market yet.
+/// [`PriceFeedClient::price_round`] where there is no market yet.
 ///
 /// # Errors
 /// The same.

@@ -1,11 +1,17 @@
-//! Finds out the limits of an endpoint, with some dozens of requests.
+//! Checks one endpoint without a wallet: its status with three requests, and its limits with some dozens.
 
 use std::time::Duration;
 
 use alloy::{providers::Provider as _, rpc::types::Filter};
 use alloy_primitives::B256;
 
-use super::{deployment::Deployment, error::ChainError, logs::Start, rpc::Rpc, watcher::Finality};
+use super::{
+    deployment::Deployment,
+    error::ChainError,
+    rpc::{Head, Rpc, Start},
+    sender::l1_fee,
+    watcher::Finality,
+};
 
 /// How often the height is asked for, to see it go back.
 const HEIGHTS: usize = 12;
@@ -13,6 +19,33 @@ const HEIGHTS: usize = 12;
 const SAMPLE: u64 = 100;
 /// Pages of logs after which bisection has found any cap.
 const PAGES: usize = 17;
+
+/// The current state of an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndpointStatus {
+    /// Its URL without anything that may be a secret.
+    pub label: String,
+    /// Its newest block.
+    pub head: Head,
+    /// What gas costs there now, in wei.
+    pub gas_price_wei: u128,
+}
+
+/// Asks the endpoint at `url` for its newest block and the price of gas.
+///
+/// # Errors
+/// It does not answer within `timeout`, or serves another chain than the deployment's.
+pub async fn poll_endpoint(
+    url: &str,
+    deployment: &Deployment,
+    timeout: Duration,
+) -> Result<EndpointStatus, ChainError> {
+    let rpc = Rpc::new(url, timeout)?;
+    rpc.require_chain(deployment.chain_id).await?;
+    let head = rpc.head().await?;
+    let gas_price_wei = rpc.gas_price().await?;
+    Ok(EndpointStatus { label: rpc.label().to_owned(), head, gas_price_wei })
+}
 
 /// What an endpoint does and does not serve.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,9 +101,9 @@ pub async fn probe_endpoint(
         has_old_state: rpc.ask_optional("eth_getCode", old_state).await?.is_ok(),
         has_fee_history: rpc.ask_optional("eth_feeHistory", provider.estimate_eip1559_fees()).await?.is_ok(),
         tip_wei: rpc.ask_optional("eth_maxPriorityFeePerGas", tip).await?.unwrap_or_default(),
-        has_l1_fee: rpc.l1_fee(0).await? > 0,
+        has_l1_fee: l1_fee(&rpc, 0).await? > 0,
         lag: lag(&rpc).await?,
-        is_rate_limited: rpc.endpoints.iter().any(|endpoint| endpoint.throttle.was_limited()),
+        is_rate_limited: rpc.was_rate_limited(),
         tags,
     })
 }

@@ -2,11 +2,9 @@
 
 use std::ops::Deref;
 
-use alloy::{providers::Provider as _, rpc::types::TransactionReceipt};
-use alloy_primitives::{B256, U256};
+use alloy::rpc::types::TransactionReceipt;
+use alloy_primitives::U256;
 use serde::Deserialize;
-
-use super::{consistency::outwait_lag, error::ChainError, rpc::Rpc};
 
 /// The receipt of a mined transaction.
 #[derive(Debug, Clone, Deserialize)]
@@ -37,27 +35,5 @@ impl Deref for Receipt {
 
     fn deref(&self) -> &TransactionReceipt {
         &self.standard
-    }
-}
-
-impl Rpc {
-    /// The receipt of a transaction, if the endpoint has one.
-    pub(crate) async fn receipt(&self, hash: B256) -> Result<Option<Receipt>, ChainError> {
-        const METHOD: &str = "eth_getTransactionReceipt";
-        self.ask(METHOD, self.provider().raw_request(METHOD.into(), (hash,))).await
-    }
-
-    /// The same for a transaction of this home, which later reads must see.
-    pub(crate) async fn own_receipt(&self, hash: B256) -> Result<Option<Receipt>, ChainError> {
-        let receipt = self.receipt(hash).await?;
-        if let Some(block) = receipt.as_ref().and_then(|receipt| receipt.block_number) {
-            self.last_receipt.note(block);
-        }
-        Ok(receipt)
-    }
-
-    /// The same for a transaction that was mined a moment ago.
-    pub(crate) async fn recent_receipt(&self, hash: B256) -> Result<Option<Receipt>, ChainError> {
-        outwait_lag(|| self.receipt(hash), Option::is_some).await
     }
 }

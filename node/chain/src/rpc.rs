@@ -3,6 +3,10 @@
 //! There may be several endpoints of the same chain. One of them is asked, until [`Rpc::elect`] finds that another
 //! serves better.
 
+mod consistency;
+mod failover;
+mod logs;
+
 use std::{
     error::Error as StdError,
     future::IntoFuture,
@@ -17,22 +21,28 @@ use alloy::{
     eips::{BlockId, BlockNumberOrTag},
     network::{Ethereum, TransactionBuilder as _},
     providers::{Provider as _, RootProvider},
-    rpc::types::TransactionRequest,
+    rpc::{
+        json_rpc::ErrorPayload,
+        types::{Block, TransactionRequest},
+    },
     sol_types::SolCall,
-    transports::{RpcError, TransportError, TransportErrorKind, TransportResult},
+    transports::{RpcError, TransportError, TransportResult},
 };
-use alloy_primitives::{Address, B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
-use super::{
-    error::ChainError,
-    throttle::Throttle,
-    transport::{self, RpcTransport},
+use self::{consistency::LastReceipt, failover::Agreement, logs::SpanLimit};
+pub(crate) use self::{
+    failover::PROBE_LIMIT,
+    logs::{Page, Start, position},
 };
 use crate::{
-    agreement::Agreement, error::clip, fee_cap::FeeCap, last_receipt::LastReceipt, span_limit::SpanLimit,
+    error::{ChainError, clip},
+    receipt::Receipt,
+    throttle::Throttle,
+    transport::{self, RpcTransport},
 };
 
 /// A block, as far as the node needs it.
@@ -55,24 +65,23 @@ impl From<&alloy::rpc::types::Header> for Head {
 /// The endpoints; clones share the connections, and which one is asked.
 #[derive(Debug, Clone)]
 pub(crate) struct Rpc {
-    pub(super) endpoints: Arc<[Endpoint]>,
+    endpoints: Arc<[Endpoint]>,
     current: Arc<AtomicUsize>,
-    pub(super) timeout: Duration,
-    pub(super) agreement: Arc<Agreement>,
-    pub(super) last_receipt: Arc<LastReceipt>,
-    pub(super) fee_cap: Arc<FeeCap>,
+    timeout: Duration,
+    agreement: Arc<Agreement>,
+    last_receipt: Arc<LastReceipt>,
     /// Whether the chain charges an L1 fee beside the gas.
-    pub(super) is_rollup: Arc<OnceCell<bool>>,
+    pub(crate) is_rollup: Arc<OnceCell<bool>>,
 }
 
 /// One of them.
 #[derive(Debug)]
-pub(super) struct Endpoint {
-    pub(super) provider: RootProvider<Ethereum>,
+struct Endpoint {
+    provider: RootProvider<Ethereum>,
     /// Without anything that may be a secret (path, query, user).
-    pub(super) label: String,
-    pub(super) throttle: Arc<Throttle>,
-    pub(super) span_limit: Mutex<SpanLimit>,
+    label: String,
+    throttle: Arc<Throttle>,
+    span_limit: Mutex<SpanLimit>,
 }
 
 impl Endpoint {
@@ -95,17 +104,29 @@ impl Endpoint {
 }
 
 /// What an endpoint says when it does not answer a question.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
 pub(crate) struct Refusal {
     pub reason: String,
     /// The code that it ran reverted.
     pub reverted: bool,
 }
 
+impl From<&ErrorPayload> for Refusal {
+    fn from(payload: &ErrorPayload) -> Self {
+        let reverted = payload.code == REVERTED || payload.message.contains("revert");
+        Self { reason: clip(&payload.message), reverted }
+    }
+}
+
 /// JSON-RPC's code of a call that reverted.
 const REVERTED: i64 = 3;
 /// Codes by which endpoints ask for patience: a fault inside, a limit of requests.
 const OVERLOADED: [i64; 3] = [-32_603, -32_005, 429];
+/// Items of a contract's list that one request reads.
+const PAGE: usize = 100;
+/// Items of one list that are read at all, so that an endpoint cannot keep it going.
+const MAX_LISTED: usize = 100_000;
 
 impl Rpc {
     /// Prepares one endpoint; nothing is sent yet.
@@ -130,13 +151,12 @@ impl Rpc {
             timeout,
             agreement: Arc::default(),
             last_receipt: Arc::default(),
-            fee_cap: Arc::default(),
             is_rollup: Arc::default(),
         })
     }
 
     /// The endpoints that are not in use now, each to be asked by itself, for so long.
-    pub(super) fn others(&self, timeout: Duration) -> impl Iterator<Item = Self> {
+    pub(crate) fn others(&self, timeout: Duration) -> impl Iterator<Item = Self> {
         let current = self.current();
         (0..self.endpoints.len()).filter(move |index| *index != current).map(move |index| Self {
             current: Arc::new(AtomicUsize::new(index)),
@@ -146,13 +166,8 @@ impl Rpc {
     }
 
     /// The index of the endpoint that is asked.
-    pub(super) fn current(&self) -> usize {
+    fn current(&self) -> usize {
         self.current.load(Ordering::Relaxed).min(self.endpoints.len() - 1)
-    }
-
-    /// From now on another one is asked.
-    pub(super) fn switch_to(&self, index: usize) {
-        self.current.store(index, Ordering::Relaxed);
     }
 
     /// The endpoint that is asked, without anything that may be a secret (path, query, user).
@@ -160,36 +175,36 @@ impl Rpc {
         &self.endpoints[self.current()].label
     }
 
-    /// Its provider, for questions that have no method here; wrap them in [`Rpc::ask`].
+    /// Whether an endpoint has ever refused a request for its rate.
+    pub(crate) fn was_rate_limited(&self) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint.throttle.was_limited())
+    }
+
+    /// The provider in use, for questions that have no method here; wrap them in [`Rpc::ask`].
     pub(crate) fn provider(&self) -> &RootProvider<Ethereum> {
         &self.endpoints[self.current()].provider
     }
 
     /// Runs one question with the time-out and turns its error into ours.
-    pub(crate) async fn ask<T, F>(&self, method: &'static str, question: F) -> Result<T, ChainError>
-    where
-        F: IntoFuture<Output = TransportResult<T>>,
-    {
+    pub(crate) async fn ask<T>(
+        &self,
+        method: &'static str,
+        question: impl IntoFuture<Output = TransportResult<T>>,
+    ) -> Result<T, ChainError> {
         self.ask_raw(question).await?.map_err(|e| self.error(method, &e))
     }
 
     /// The same, where the endpoint may have a reason not to answer this one question: only what it says of
     /// the question itself is a refusal. That it is slow, overloaded or broken is an error.
-    pub(crate) async fn ask_plainly<T, F>(
+    pub(crate) async fn ask_plainly<T>(
         &self,
         method: &'static str,
-        question: F,
-    ) -> Result<Result<T, Refusal>, ChainError>
-    where
-        F: IntoFuture<Output = TransportResult<T>>,
-    {
+        question: impl IntoFuture<Output = TransportResult<T>>,
+    ) -> Result<Result<T, Refusal>, ChainError> {
         match self.ask_raw(question).await? {
             Ok(answer) => Ok(Ok(answer)),
             Err(error) => match error.as_error_resp() {
-                Some(payload) if !OVERLOADED.contains(&payload.code) => Ok(Err(Refusal {
-                    reason: clip(&payload.message),
-                    reverted: payload.code == REVERTED || payload.message.contains("revert"),
-                })),
+                Some(payload) if !OVERLOADED.contains(&payload.code) => Ok(Err(payload.into())),
                 _ => Err(self.error(method, &error)),
             },
         }
@@ -197,27 +212,24 @@ impl Rpc {
 
     /// The same for a question that the caller can do without. Any answer but a result is a refusal, with its reason: clients
     /// report pruned state and missing methods with all kinds of codes, or with `null`.
-    pub(crate) async fn ask_optional<T, F>(
+    pub(crate) async fn ask_optional<T>(
         &self,
         method: &'static str,
-        question: F,
-    ) -> Result<Result<T, String>, ChainError>
-    where
-        F: IntoFuture<Output = TransportResult<T>>,
-    {
+        question: impl IntoFuture<Output = TransportResult<T>>,
+    ) -> Result<Result<T, Refusal>, ChainError> {
         match self.ask_raw(question).await? {
             Ok(answer) => Ok(Ok(answer)),
             Err(error @ RpcError::Transport(_)) => Err(self.error(method, &error)),
-            Err(RpcError::ErrorResp(payload)) => Ok(Err(clip(&payload.message))),
-            Err(_) => Ok(Err("its answer is empty".into())),
+            Err(RpcError::ErrorResp(payload)) => Ok(Err(Refusal::from(&payload))),
+            Err(_) => Ok(Err(Refusal { reason: "its answer is empty".into(), reverted: false })),
         }
     }
 
     /// The same, with the RPC's own error still whole (it may carry revert data); time-outs are ours already.
-    pub(crate) async fn ask_raw<T, F>(&self, question: F) -> Result<TransportResult<T>, ChainError>
-    where
-        F: IntoFuture<Output = TransportResult<T>>,
-    {
+    pub(crate) async fn ask_raw<T>(
+        &self,
+        question: impl IntoFuture<Output = TransportResult<T>>,
+    ) -> Result<TransportResult<T>, ChainError> {
         tokio::time::timeout(self.timeout, question.into_future()).await.map_err(|_| {
             ChainError::Unreachable {
                 url: self.label().to_owned(),
@@ -237,7 +249,7 @@ impl Rpc {
                     method,
                     reason: format!("HTTP {} {}", http.status, clip(&http.body)),
                 },
-                None => ChainError::Unreachable { url, reason: transport_cause(kind) },
+                None => ChainError::Unreachable { url, reason: root_cause(kind) },
             },
             RpcError::DeserError { err, .. } => {
                 ChainError::Rpc { url, method, reason: format!("not JSON-RPC: {err}") }
@@ -251,6 +263,14 @@ impl Rpc {
         self.ask("eth_chainId", self.provider().get_chain_id()).await
     }
 
+    /// Fails unless the endpoint serves this chain.
+    pub(crate) async fn require_chain(&self, expected: u64) -> Result<(), ChainError> {
+        match self.chain_id().await? {
+            actual if actual == expected => Ok(()),
+            actual => Err(ChainError::WrongChain { expected, actual, url: self.label().to_owned() }),
+        }
+    }
+
     /// The newest block.
     pub(crate) async fn head(&self) -> Result<Head, ChainError> {
         self.block(BlockNumberOrTag::Latest)
@@ -260,9 +280,15 @@ impl Rpc {
 
     /// One block, if the chain has it.
     pub(crate) async fn block(&self, which: impl Into<BlockNumberOrTag>) -> Result<Option<Head>, ChainError> {
-        let block =
-            self.ask("eth_getBlockByNumber", self.provider().get_block_by_number(which.into())).await?;
-        Ok(block.map(|b| Head::from(&b.header)))
+        Ok(self.full_block(which).await?.map(|block| Head::from(&block.header)))
+    }
+
+    /// The same with its whole header.
+    pub(crate) async fn full_block(
+        &self,
+        which: impl Into<BlockNumberOrTag>,
+    ) -> Result<Option<Block>, ChainError> {
+        self.ask("eth_getBlockByNumber", self.provider().get_block_by_number(which.into())).await
     }
 
     /// Whether there is a contract at `address`.
@@ -280,6 +306,29 @@ impl Rpc {
     pub(crate) async fn balance(&self, address: Address) -> Result<u128, ChainError> {
         let wei = self.ask("eth_getBalance", self.provider().get_balance(address)).await?;
         Ok(wei.saturating_to())
+    }
+
+    /// How many transactions an account has sent up to a block.
+    pub(crate) async fn nonce(&self, account: Address, block: BlockId) -> Result<u64, ChainError> {
+        self.ask("eth_getTransactionCount", self.provider().get_transaction_count(account).block_id(block))
+            .await
+    }
+
+    /// The receipt of a transaction, if the endpoint has one.
+    pub(crate) async fn receipt(&self, hash: B256) -> Result<Option<Receipt>, ChainError> {
+        const METHOD: &str = "eth_getTransactionReceipt";
+        self.ask(METHOD, self.provider().raw_request(METHOD.into(), (hash,))).await
+    }
+
+    /// The gas that the newest block may use.
+    pub(crate) async fn block_gas_limit(&self) -> Result<u64, ChainError> {
+        let newest = self.full_block(BlockNumberOrTag::Latest).await?;
+        Ok(newest.map_or(u64::MAX, |block| block.header.gas_limit))
+    }
+
+    /// What a unit of gas costs now, in wei: 0 on a chain with free gas.
+    pub(crate) async fn gas_price(&self) -> Result<u128, ChainError> {
+        self.ask("eth_gasPrice", self.provider().get_gas_price()).await
     }
 
     /// The height of the newest block.
@@ -310,6 +359,24 @@ impl Rpc {
             self.ask("eth_call", self.provider().call(request).block(BlockId::from(block.into()))).await?;
         C::abi_decode_returns(&answer).map_err(|e| ChainError::Decode { what, reason: e.to_string() })
     }
+
+    /// Reads a contract's list page by page. `call` takes the number of items to skip and the number to return.
+    pub(crate) async fn view_list<T: Send, C: SolCall<Return = Vec<T>> + Send>(
+        &self,
+        what: &'static str,
+        to: Address,
+        call: impl Fn(U256, U256) -> C + Send,
+    ) -> Result<Vec<T>, ChainError> {
+        let mut all = Vec::new();
+        loop {
+            let page = self.view(what, to, call(U256::from(all.len()), U256::from(PAGE))).await?;
+            let is_last = page.len() < PAGE;
+            all.extend(page);
+            if is_last || all.len() >= MAX_LISTED {
+                return Ok(all);
+            }
+        }
+    }
 }
 
 /// Scheme, host and port: paths and queries of RPC URLs often are API keys.
@@ -335,10 +402,6 @@ pub(crate) fn root_cause(error: &dyn StdError) -> String {
         cause = deeper;
     }
     clip(&cause.to_string())
-}
-
-fn transport_cause(kind: &TransportErrorKind) -> String {
-    root_cause(kind)
 }
 
 #[cfg(test)]

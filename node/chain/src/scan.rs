@@ -6,20 +6,26 @@
 use std::time::Duration;
 
 use alloy::rpc::types::{Filter, Log};
+use alloy_primitives::B256;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{
-    client::Chain,
+    cache::Cache,
     cursor::{BlockMark, REMEMBERED_BLOCKS},
-    error::ChainError,
-    logs::{Page, Start, position},
+    error::{ChainError, unreadable_log},
+    rpc::{Page, Rpc, Start, position},
 };
 
 /// How long one scan reads. A request to the local API may need three, and has a minute.
 const TIME_LIMIT: Duration = Duration::from_secs(15);
 /// Logs that one scan holds at most: each costs its sender some 40,000 gas.
 const MAX_LOGS: usize = 500_000;
+/// Nobody reads more; a wallet with more transfers is an exchange's.
+const MAX_RECENT: usize = 10_000;
+/// How long a node reports that a history was cut short.
+const REPORTED_FOR: Duration = Duration::from_secs(600);
 
 /// Logs without a gap up to the head, the oldest first.
 #[derive(Debug, Default)]
@@ -83,15 +89,89 @@ pub(crate) type Enough = (usize, fn(&Log) -> bool);
 /// A scan that needs every log.
 pub(crate) const EVERYTHING: Enough = (usize::MAX, |_| false);
 
-impl Chain {
-    /// The logs that pass any of the filters from block `first` on, each once.
-    pub(crate) async fn scan(
+/// Reads the logs of one deployment.
+#[derive(Debug)]
+pub(crate) struct Scanner {
+    rpc: Rpc,
+    cache: Cache,
+    /// The block of the Market's deployment.
+    first_block: u64,
+    warn: fn(&ChainError),
+    /// The block of the last cut, and when that was.
+    last_cut: Mutex<Option<(u64, Instant)>>,
+}
+
+impl Scanner {
+    pub(crate) fn new(rpc: Rpc, cache: Cache, first_block: u64, warn: fn(&ChainError)) -> Self {
+        Self { rpc, cache, first_block, warn, last_cut: Mutex::default() }
+    }
+
+    /// The logs that pass any of the filters, each once.
+    pub(crate) async fn scan(&self, filters: &[Filter], enough: Enough) -> Result<History, ChainError> {
+        self.scan_from(filters, self.first_block, enough).await
+    }
+
+    /// The block at which a scan was cut short lately, if one was.
+    pub(crate) fn recent_cut(&self) -> Option<u64> {
+        let (since, at) = (*self.last_cut.lock())?;
+        (at.elapsed() < REPORTED_FOR).then_some(since)
+    }
+
+    /// The newest logs that any of the filters lets through, each once, the oldest first.
+    pub(crate) async fn past(&self, filters: &[Filter]) -> Result<Vec<Log>, ChainError> {
+        let mut logs = self.reached(filters, (MAX_RECENT, |_| true)).await?;
+        Ok(logs.split_off(logs.len().saturating_sub(MAX_RECENT)))
+    }
+
+    /// As [`Scanner::past`], where the oldest counts as much as the newest: nobody shall hide one behind many others.
+    pub(crate) async fn all(&self, filters: &[Filter]) -> Result<Vec<Log>, ChainError> {
+        self.reached(filters, EVERYTHING).await
+    }
+
+    /// For lists, of which the newer part is of use by itself. A cut is reported.
+    pub(crate) async fn reached(&self, filters: &[Filter], enough: Enough) -> Result<Vec<Log>, ChainError> {
+        let history = self.scan(filters, enough).await?;
+        if let Some(since) = history.cut_at {
+            (self.warn)(&self.cut_at(since));
+            *self.last_cut.lock() = Some((since, Instant::now()));
+        }
+        Ok(history.logs)
+    }
+
+    /// For sums: fails unless it has every log that is from block `first` on and not older than `time` (Unix seconds).
+    pub(crate) async fn complete(
         &self,
         filters: &[Filter],
         first: u64,
-        enough: Enough,
-    ) -> Result<History, ChainError> {
-        let last = self.rpc().height_from(0).await?;
+        time: u64,
+    ) -> Result<Vec<Log>, ChainError> {
+        let history = self.scan_from(filters, first.max(self.first_block), EVERYTHING).await?;
+        match history.cut_at {
+            Some(since) if self.rpc.block(since).await?.is_none_or(|block| block.timestamp >= time) => {
+                Err(self.cut_at(since))
+            }
+            _ => Ok(history.logs),
+        }
+    }
+
+    pub(crate) fn cut_at(&self, since: u64) -> ChainError {
+        ChainError::HistoryCut { url: self.rpc.label().to_owned(), since }
+    }
+
+    /// Block, transaction and time of a log.
+    pub(crate) async fn place(&self, log: &Log) -> Result<(u64, B256, u64), ChainError> {
+        let (Some(block), Some(tx)) = (log.block_number, log.transaction_hash) else {
+            return Err(unreadable_log("it is of no mined transaction"));
+        };
+        let timestamp = match log.block_timestamp {
+            Some(timestamp) => timestamp,
+            None => self.rpc.block(block).await?.map_or(0, |block| block.timestamp),
+        };
+        Ok((block, tx, timestamp))
+    }
+
+    async fn scan_from(&self, filters: &[Filter], first: u64, enough: Enough) -> Result<History, ChainError> {
+        let last = self.rpc.height_from(0).await?;
         let scans = filters.iter().map(|filter| Box::pin(self.scan_one(filter, first, last, enough)));
         let mut all = History::default();
         for one in futures::future::try_join_all(scans).await? {
@@ -111,8 +191,9 @@ impl Chain {
         last: u64,
         enough: Enough,
     ) -> Result<History, ChainError> {
-        let (rpc, key) = (self.rpc(), key_of(filter));
-        let mut scanned = match self.cache().load::<(BlockMark, Scanned)>(&key) {
+        let rpc = &self.rpc;
+        let key = key_of(filter);
+        let mut scanned = match self.cache.load::<(BlockMark, Scanned)>(&key) {
             Some((mark, scanned)) if rpc.block(mark.number).await?.map(BlockMark::from) == Some(mark) => {
                 scanned
             }
@@ -121,7 +202,9 @@ impl Chain {
         let has_enough = |scanned: &Scanned| {
             scanned.logs_from(scanned.since(last)).filter(|log| enough.1(log)).count() >= enough.0
         };
-        let (started, mut oldest, mut failure) = (Instant::now(), first, None);
+        let started = Instant::now();
+        let mut oldest = first;
+        let mut failure = None;
         while let Some((from, to)) = scanned.gap(oldest, last)
             && !has_enough(&scanned)
             && scanned.logs.len() < MAX_LOGS
@@ -143,7 +226,7 @@ impl Chain {
         let settled = last.saturating_sub(REMEMBERED_BLOCKS);
         scanned.forget_above(settled);
         if !scanned.ranges.is_empty() {
-            self.cache().save(&key, &(BlockMark::from(rpc.known_block(settled).await?), scanned));
+            self.cache.save(&key, &(BlockMark::from(rpc.known_block(settled).await?), scanned));
         }
         failure.map_or(Ok(History { logs, cut_at }), Err)
     }

@@ -33,13 +33,16 @@ use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
 use super::{error::ChainError, receipt::Receipt, rpc::Rpc};
-use crate::{error::clip, gas::GasSchedule, gate::rules::Denial, gate::state::Gate, measured::Measured};
+use crate::{error::clip, gate::rules::Denial};
 
-pub(crate) use self::flight::Unwritten;
+pub use self::fees::GasOracle;
 pub use self::flight::{Fees, Flight, Journal};
-pub(crate) use self::relayed::Pass;
 pub use self::relayed::Relayed;
-use self::simulate::Trial;
+pub(crate) use self::{fees::l1_fee, flight::Unwritten, relayed::Pass};
+use self::{
+    relayed::Gate,
+    simulate::{Simulation, Trial},
+};
 
 /// The name of a revert that carries no error of ours.
 const UNKNOWN: &str = "unknown";
@@ -116,7 +119,7 @@ pub(crate) struct Sender {
     options: SendOptions,
     journal: Arc<dyn Journal>,
     turn: Mutex<()>,
-    schedule: Measured<GasSchedule>,
+    gas: GasOracle,
     gate: Gate,
 }
 
@@ -130,6 +133,7 @@ impl Sender {
     ) -> Self {
         let address = signer.address();
         let wallet = EthereumWallet::new(signer);
+        let gas = GasOracle::new(rpc.clone(), address, options.clone());
         Self {
             rpc,
             wallet,
@@ -138,7 +142,7 @@ impl Sender {
             options,
             journal,
             turn: Mutex::new(()),
-            schedule: Measured::default(),
+            gas,
             gate: Gate::default(),
         }
     }
@@ -147,23 +151,17 @@ impl Sender {
         self.address
     }
 
-    /// The chain's prices for operations, measured at most `life` ago.
-    pub(crate) async fn gas_schedule(&self, life: Duration) -> Result<GasSchedule, ChainError> {
-        self.schedule.get(life, Box::pin(self.rpc.gas_schedule(self.address))).await
+    pub(crate) fn gas(&self) -> &GasOracle {
+        &self.gas
     }
 
-    /// Carries out one call and returns the receipt of its success.
-    pub(crate) async fn send(&self, order: &TxRequest) -> Result<Receipt, ChainError> {
-        Box::pin(self.send_with(order, None)).await
-    }
-
-    /// The same; with a `pass`, for someone else.
-    pub(crate) async fn send_with(
+    /// Carries out one call and returns the receipt of its success. With a `pass`, it is for someone else.
+    pub(crate) async fn send(
         &self,
         order: &TxRequest,
         pass: Option<&Pass<'_>>,
     ) -> Result<Receipt, ChainError> {
-        let _sending = self.rpc.fee_cap.sending(order.call);
+        let _sending = self.gas.fee_cap.sending(order.call);
         let _turn = self.turn.lock().await;
         if let Some(receipt) = Box::pin(self.clear_the_way(order, pass.is_some())).await? {
             return Ok(receipt);
@@ -228,7 +226,7 @@ impl Sender {
 
     /// What stays in the journal by mistake is forgotten when its nonce is found used.
     fn forget(&self, flight: &Flight) {
-        self.rpc.fee_cap.clear();
+        self.gas.fee_cap.clear();
         if let Err(error) = self.journal.forget(flight) {
             warn!(
                 call = flight.call, nonce = flight.nonce, %error,
@@ -241,17 +239,12 @@ impl Sender {
         ChainError::Superseded { call, address: self.address, nonce }
     }
 
-    fn request(&self, to: TxKind, input: &Bytes, value: u128) -> TransactionRequest {
-        let mut request = TransactionRequest::default().with_from(self.address).with_input(input.clone());
-        request.set_kind(to);
-        request.set_value(U256::from(value));
-        request
-    }
-
-    /// How many transactions of this key a block has behind it.
-    async fn count(&self, block: BlockId) -> Result<u64, ChainError> {
-        let counted = self.rpc.provider().get_transaction_count(self.address).block_id(block);
-        self.rpc.ask("eth_getTransactionCount", counted).await
+    /// The next nonce: never one that is used at `block`.
+    async fn next_nonce(&self, block: Option<u64>) -> Result<u64, ChainError> {
+        let pending = self.rpc.nonce(self.address, BlockId::pending());
+        let Some(block) = block else { return pending.await };
+        let (pending, mined) = tokio::try_join!(pending, self.rpc.nonce(self.address, block.into()))?;
+        Ok(pending.max(mined))
     }
 
     /// Simulates, reads nonce and fees, checks the money and signs.
@@ -261,16 +254,17 @@ impl Sender {
         }
         let max_gas = pass.map(|pass| pass.max_gas);
         let block = self.rpc.write_block().await?;
-        let estimate = Box::pin(self.simulate(order, Trial::Estimate { max_gas }, block)).await?;
+        let poll = self.options.receipt_poll;
+        let simulation = Simulation { rpc: &self.rpc, from: self.address, order, block, poll };
+        let estimate = Box::pin(simulation.run(Trial::Estimate { max_gas })).await?;
         let (nonce, have, fees, l1_fee, block_gas) = tokio::try_join!(
             self.next_nonce(block),
             self.rpc.balance(self.address),
-            self.fees(),
-            self.rpc.l1_fee(order.input.len()),
+            self.gas.fees(),
+            l1_fee(&self.rpc, order.input.len()),
             Box::pin(self.rpc.block_gas_limit()),
         )?;
-        let least = self.schedule.within(Duration::MAX).unwrap_or(GasSchedule::PRAGUE).transaction;
-        let gas = estimate.map_or(max_gas.unwrap_or(least), |gas| gas_limit(gas, block_gas));
+        let gas = estimate.map_or(max_gas.unwrap_or(self.gas.min_gas()), |gas| gas_limit(gas, block_gas));
         let gas = gas.min(max_gas.unwrap_or(u64::MAX));
         let need =
             fees.max.saturating_mul(u128::from(gas)).saturating_add(l1_fee).saturating_add(order.value);
@@ -281,7 +275,7 @@ impl Sender {
         let fees = Fees { max: fees.max.min(worth), ..fees };
         if let Some(max_gas) = max_gas {
             let fits = estimate.is_some_and(|estimate| estimate <= gas)
-                && Box::pin(self.simulate(order, Trial::AsInBlock { gas, fees }, block)).await?.is_some();
+                && Box::pin(simulation.run(Trial::AsInBlock { gas, fees })).await?.is_some();
             if !fits {
                 return Err(Denial::TooMuchGas { max_gas }.into());
             }
@@ -308,8 +302,7 @@ impl Sender {
     }
 
     async fn sign(&self, flight: &mut Flight) -> Result<(), ChainError> {
-        let request = self
-            .request(flight.to, &flight.input, flight.value)
+        let request = request(self.address, flight.to, &flight.input, flight.value)
             .with_chain_id(self.chain_id)
             .with_nonce(flight.nonce)
             .with_gas_limit(flight.gas)
@@ -342,8 +335,8 @@ impl Sender {
     async fn whereabouts(&self, call: &'static str, flight: &Flight, refusal: ChainError) -> Broadcast {
         let seen = tokio::try_join!(
             self.is_known(flight),
-            self.count(BlockId::latest()),
-            self.count(BlockId::pending()),
+            self.rpc.nonce(self.address, BlockId::latest()),
+            self.rpc.nonce(self.address, BlockId::pending()),
             self.rpc.balance(self.address),
         );
         let need = flight.fees.max.saturating_mul(u128::from(flight.gas));
@@ -369,12 +362,18 @@ impl Sender {
     /// Why a mined transaction failed: the call is run again on its block.
     async fn reason_of(&self, flight: &Flight, receipt: &Receipt) -> Option<(String, String)> {
         let block = receipt.block_number.map_or(BlockNumberOrTag::Latest, BlockNumberOrTag::Number);
-        let request = self.request(flight.to, &flight.input, flight.value);
+        let request = request(self.address, flight.to, &flight.input, flight.value);
         match self.rpc.ask_raw(self.rpc.provider().call(request).block(block.into())).await {
             Ok(Err(e)) => revert(&e),
             _ => None,
         }
     }
+}
+
+fn request(from: Address, to: TxKind, input: &Bytes, value: u128) -> TransactionRequest {
+    let mut request = TransactionRequest::default().with_from(from).with_input(input.clone());
+    request.set_kind(to);
+    request.with_value(U256::from(value))
 }
 
 /// A quarter more than the estimate, as far as the chain allows: the state may change until the transaction is mined.

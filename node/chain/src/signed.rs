@@ -1,52 +1,10 @@
 //! Calls that one key signs and another sends: the first needs no gas money.
 
-use std::time::Duration;
-
 use alloy::sol_types::SolCall as _;
-use alloy_primitives::B256;
 use sublet_contracts::Market;
-use sublet_market::{
-    MarketCall,
-    relay::{EndCall, LeaseEnd},
-};
-use tokio::time::Instant;
+use sublet_market::relay::{EndCall, LeaseEnd};
 
-use super::{Call, Chain, ChainError, TxReport};
-use crate::call::report;
-
-/// How long a receipt is looked for that another node has seen, and the pause in between.
-const LIMIT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(500);
-
-impl Chain {
-    /// What this node's key signs to have `call` made by somebody else until `valid_until`, chain time. The same call until
-    /// the same second is one, and is made once.
-    #[must_use]
-    pub fn to_sign(&self, call: &Call, valid_until: u64) -> MarketCall {
-        let data = call.data(self.deployment().market, &self.deployment().unit());
-        MarketCall { from: self.address(), data, valid_until, salt: 0 }
-    }
-
-    /// What a transaction has done that somebody else says to have sent. Their endpoint may know it before ours.
-    /// The fee is 0 unless this key has paid it.
-    ///
-    /// # Errors
-    /// None is known by that hash, or it has failed.
-    pub async fn report_of(&self, call: &'static str, hash: B256) -> Result<TxReport, ChainError> {
-        let started = Instant::now();
-        while started.elapsed() < LIMIT {
-            match self.rpc().own_receipt(hash).await? {
-                Some(receipt) => {
-                    let report = report(call, &receipt, self.deployment().market)?;
-                    let fee_wei = if receipt.from == self.address() { report.fee_wei } else { 0 };
-                    return Ok(TxReport { fee_wei, ..report });
-                }
-                None => tokio::time::sleep(PAUSE).await,
-            }
-        }
-        Err(ChainError::Unconfirmed { call, hash, nonce: 0, seconds: LIMIT.as_secs() })
-    }
-}
+use crate::call::Call;
 
 impl Call {
     /// The end of a lease that this call is, if a buyer can have it relayed.
@@ -94,6 +52,8 @@ pub fn read_end(data: &[u8]) -> Option<Call> {
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::B256;
+
     use super::*;
 
     #[test]

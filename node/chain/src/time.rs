@@ -4,48 +4,11 @@
 //! harm. Between two heads time runs on by itself, also while the RPC is away. A new head sets it, which can
 //! move it back by the jitter of block production.
 
-use std::{
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
+use std::time::Duration;
 
 use tokio::{sync::watch, time::Instant};
 
 use super::rpc::Head;
-
-/// Whoever knows the chain's time.
-pub trait ChainTime: Send + Sync + 'static {
-    /// Chain time in Unix seconds.
-    fn now(&self) -> u64;
-}
-
-/// A clock that tests move by hand.
-#[derive(Debug, Default)]
-pub struct ManualTime(AtomicU64);
-
-impl ManualTime {
-    /// A clock that stands at `now` (Unix seconds).
-    #[must_use]
-    pub fn new(now: u64) -> Self {
-        Self(AtomicU64::new(now))
-    }
-
-    /// Moves it to `now` (Unix seconds), forth or back.
-    pub fn set(&self, now: u64) {
-        self.0.store(now, Ordering::SeqCst);
-    }
-
-    /// Moves it forth by `seconds`.
-    pub fn advance(&self, seconds: u64) {
-        self.0.fetch_add(seconds, Ordering::SeqCst);
-    }
-}
-
-impl ChainTime for ManualTime {
-    fn now(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-}
 
 /// A head and when this node first saw it.
 #[derive(Debug, Clone, Copy)]
@@ -120,14 +83,5 @@ mod tests {
         clock.set(head(9));
         assert!(clock.now() >= 1009);
         assert_eq!(clock.newest().head.number, 9);
-    }
-
-    #[test]
-    fn manual_time_moves_by_hand() {
-        let time = ManualTime::new(10);
-        time.advance(5);
-        assert_eq!(time.now(), 15);
-        time.set(3);
-        assert_eq!(time.now(), 3);
     }
 }

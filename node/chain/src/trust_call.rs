@@ -16,13 +16,6 @@ pub struct EpochBlock {
     pub(crate) header: Bytes,
 }
 
-impl EpochBlock {
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let Self { epoch, parent, header } = self.clone();
-        Validators::drawCall { epoch: U256::from(epoch), parent, header }.abi_encode()
-    }
-}
-
 /// A transaction about validators and service levels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -193,7 +186,10 @@ impl TrustCall {
             Self::Pay { lease, finding, .. } => {
                 (sla, Sla::payCall { lease: *lease, finding: finding.solidity() }.abi_encode())
             }
-            Self::Draw(block) => (validators, block.encode()),
+            Self::Draw(block) => {
+                let EpochBlock { epoch, parent, header } = block.clone();
+                (validators, Validators::drawCall { epoch: U256::from(epoch), parent, header }.abi_encode())
+            }
             Self::Credit { lease, findings, .. } => {
                 let findings = findings.iter().map(SlotFinding::solidity).collect();
                 (sla, Sla::creditCall { lease: *lease, findings }.abi_encode())

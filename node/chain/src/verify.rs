@@ -11,9 +11,9 @@ use alloy::{
         TransactionRequest,
         state::{AccountOverride, StateOverride},
     },
-    sol_types::SolConstructor as _,
+    sol_types::{SolConstructor as _, SolValue as _},
 };
-use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, U256, hex, keccak256};
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Market};
 use sublet_market::lease::Params;
@@ -26,7 +26,6 @@ use super::{
 };
 use crate::{
     companions::COMPANIONS,
-    market_v1_code,
     released::{ContractFault, Released},
 };
 
@@ -60,6 +59,9 @@ pub enum CheckResult {
 
 /// The one comparison that may be left out: few endpoints remember what was at an address before.
 const FIRST_BLOCK: &str = "the Market's first block";
+/// Creation bytecode of version 1, from `contracts/abi/` of commit e49538c6.
+const MARKET_V1_CODE: &str = include_str!("market_v1/Market.hex");
+const TOKEN_V1_CODE: &str = include_str!("market_v1/CloudToken.hex");
 
 impl Check {
     fn new(what: &'static str, expected: impl ToString, seen: impl ToString) -> Self {
@@ -116,14 +118,10 @@ pub async fn check_deployment(
 
 /// Whether the RPC serves the chain of the deployment, with contracts where it says.
 pub(crate) async fn serves(rpc: &Rpc, deployment: &Deployment) -> Result<(), ChainError> {
-    let actual = rpc.chain_id().await?;
-    let expected = deployment.chain_id;
-    if actual != expected {
-        return Err(ChainError::WrongChain { expected, actual, url: rpc.label().to_owned() });
-    }
+    rpc.require_chain(deployment.chain_id).await?;
     for (what, address) in [("token", deployment.token), ("market", deployment.market)] {
         if !rpc.has_code(address).await? {
-            return Err(ChainError::NoContract { what, address, chain_id: expected });
+            return Err(ChainError::NoContract { what, address, chain_id: deployment.chain_id });
         }
     }
     Ok(())
@@ -214,7 +212,10 @@ async fn code(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainErr
 
 fn market_creation(deployment: &Deployment) -> Result<Bytes, ChainError> {
     if deployment.is_market_v1() {
-        return market_v1_code::market_creation(deployment);
+        let Params { fee_bps, hold, notice, half_life_days, .. } = deployment.params;
+        let params = market_v1::abi::Params { feeBps: fee_bps, hold, notice, halfLifeDays: half_life_days };
+        let arguments = (deployment.token, params, deployment.salt).abi_encode_params();
+        return Ok([bytecode(MARKET_V1_CODE)?, arguments].concat().into());
     }
     let arguments = Market::constructorCall {
         token_: deployment.token,
@@ -224,14 +225,19 @@ fn market_creation(deployment: &Deployment) -> Result<Bytes, ChainError> {
     Ok([Market::BYTECODE.as_ref(), &arguments.abi_encode()].concat().into())
 }
 
-/// Either released build of CloudToken passes.
+fn bytecode(text: &str) -> Result<Vec<u8>, ChainError> {
+    hex::decode(text.trim())
+        .map_err(|error| ChainError::Decode { what: "embedded bytecode", reason: error.to_string() })
+}
+
+/// Either released build of CloudToken passes: a current Market may trade in version 1's token.
 async fn token_code(rpc: &Rpc, token: Address, seen: B256) -> Result<Check, ChainError> {
     let what = "the token's code by this binary";
     let current = compare(rpc, what, token, CloudToken::BYTECODE.clone(), seen).await?;
     if current.verdict != CheckResult::Differs {
         return Ok(current);
     }
-    let first = compare(rpc, what, token, market_v1_code::token_creation()?, seen).await?;
+    let first = compare(rpc, what, token, bytecode(TOKEN_V1_CODE)?.into(), seen).await?;
     Ok(if first.holds() { first } else { current })
 }
 

@@ -13,32 +13,21 @@ pub enum Version {
     Second,
 }
 
-/// The contracts of a version by their names in `deployment.json`.
-struct Names {
-    validators: &'static str,
-    sla: &'static str,
-    treasury: &'static str,
-    infra: &'static str,
-}
-
 impl Version {
-    const fn names(self) -> Names {
-        match self {
-            Self::First => {
-                Names { validators: "validators", sla: "sla", treasury: "treasury", infra: "infra" }
-            }
-            Self::Second => {
-                Names { validators: "validators2", sla: "sla2", treasury: "treasury2", infra: "infra2" }
-            }
-        }
-    }
-
     /// As people count it.
     #[must_use]
     pub const fn number(self) -> u8 {
         match self {
             Self::First => 1,
             Self::Second => 2,
+        }
+    }
+
+    /// Chooses between a contract's two names in `deployment.json`.
+    const fn pick(self, first: &'static str, second: &'static str) -> &'static str {
+        match self {
+            Self::First => first,
+            Self::Second => second,
         }
     }
 }
@@ -59,19 +48,27 @@ impl Deployment {
         }
     }
 
+    /// What a validator's signature is bound to: the chain and the first contract, for both versions.
+    ///
+    /// # Errors
+    /// The network has no validators.
+    pub fn attesting(&self) -> Result<(u64, Address), ChainError> {
+        Ok((self.chain_id, self.validators(Version::First)?))
+    }
+
     pub(crate) fn validators(&self, version: Version) -> Result<Address, ChainError> {
-        self.companion(version.names().validators)
+        self.companion(version.pick("validators", "validators2"))
     }
 
     pub(crate) fn sla(&self, version: Version) -> Result<Address, ChainError> {
-        self.companion(version.names().sla)
+        self.companion(version.pick("sla", "sla2"))
     }
 
     pub(crate) fn treasury(&self, version: Version) -> Result<Address, ChainError> {
-        self.companion(version.names().treasury)
+        self.companion(version.pick("treasury", "treasury2"))
     }
 
     pub(crate) fn infra(&self, version: Version) -> Result<Address, ChainError> {
-        self.companion(version.names().infra)
+        self.companion(version.pick("infra", "infra2"))
     }
 }

@@ -16,7 +16,6 @@
 //! poll's second look. A new block then takes three requests, and a poll without one takes one.
 
 mod config;
-mod control;
 mod heads;
 pub(crate) mod tempo;
 
@@ -36,11 +35,11 @@ use self::heads::Heads;
 use super::{
     client::Chain,
     confirmations::Confirmations,
+    cross_check::CrossCheck,
     cursor::{BlockMark, Cursor},
     error::ChainError,
     event,
     rpc::Head,
-    second_look::SecondLook,
     verify::serves,
 };
 
@@ -118,7 +117,7 @@ pub fn watch(
         confirmations: Confirmations::new(config.confirmations, config.confirmation_time),
         ahead: VecDeque::new(),
         heads: Heads::new(config.ws_url.clone()),
-        second: SecondLook::starting_at(cursor.next()),
+        second: CrossCheck::starting_at(cursor.next()),
         read_until: 0,
         told: None,
         healthy: true,
@@ -166,7 +165,7 @@ struct Watcher {
     ahead: VecDeque<Head>,
     heads: Heads,
     /// What no other endpoint was asked about yet.
-    second: SecondLook,
+    second: CrossCheck,
     /// The time of the last block that was read, Unix seconds.
     read_until: u64,
     /// The head that the consumer knows.
@@ -331,10 +330,10 @@ impl Watcher {
         // A pruned header is that of an old block.
         let deployed = self.chain.block_timestamp(self.cursor.next()).await.ok().flatten();
         if deployed.is_none_or(|at| at < since)
-            && let Some(first) = self.chain.first_block_since(since).await?
+            && let Some(first) = self.chain.history().first_block_since(since).await?
         {
             let first = first.header.number.saturating_sub(self.config.confirmations).max(self.cursor.next());
-            (self.cursor, self.second) = (Cursor::starting_at(first), SecondLook::starting_at(first));
+            (self.cursor, self.second) = (Cursor::starting_at(first), CrossCheck::starting_at(first));
         }
         self.skips_to = None;
         Ok(())

@@ -12,9 +12,8 @@ use super::{
     client::Chain,
     deployment::Deployment,
     error::ChainError,
-    failover::PROBE_LIMIT,
     lease::{self, LeaseView},
-    rpc::{Head, Rpc},
+    rpc::{Head, PROBE_LIMIT, Rpc},
 };
 
 /// How long a second endpoint is waited for: longer than most outages last, and a removal can wait so long.
@@ -86,7 +85,7 @@ impl Chain {
         let (index, confirmed) = match judge(&words, |head| rpc.is_current(head, &ours)) {
             Verdict::Agreed(index) => (index, true),
             // A resting node compares its endpoints rarely.
-            Verdict::Alone => (0, rpc.agreement.age().min(self.tempo().awake_for()) > PATIENCE),
+            Verdict::Alone => (0, rpc.agreement_age().min(self.tempo().awake_for()) > PATIENCE),
             Verdict::Disputed => {
                 return Err(ChainError::LeaseDisputed { url: rpc.label().to_owned(), lease: id });
             }

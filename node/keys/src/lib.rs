@@ -247,10 +247,7 @@ pub async fn in_background<T: Send + 'static>(
 }
 
 /// The keystore in a file that only its owner can read.
-///
-/// # Errors
-/// With the path and the remedy.
-pub fn read_keystore(path: &Path) -> Result<Keystore, KeyError> {
+fn read_keystore(path: &Path) -> Result<Keystore, KeyError> {
     let text = files::read_secret(path)?;
     Keystore::parse(&text).map_err(|source| KeyError::Keystore { path: path.into(), source })
 }

@@ -6,12 +6,10 @@ use std::{
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::Arc,
     thread,
 };
 
 use nix::unistd::Pid;
-use parking_lot::Mutex;
 use sublet_base::{child, port};
 use tokio::sync::watch;
 
@@ -133,28 +131,19 @@ pub(super) fn keep(
 
 /// Waits for the child and says how it ended, with its last words.
 fn wait(mut child: Child) -> String {
-    let words = Arc::new(Mutex::new(VecDeque::new()));
-    let reader = child.stderr.take().map(|stderr| {
-        let words = Arc::clone(&words);
-        thread::spawn(move || {
-            for line in BufReader::new(stderr).lines().map_while(Result::ok) {
-                let mut words = words.lock();
-                if words.len() == KEPT_LINES {
-                    words.pop_front();
-                }
-                words.push_back(line);
-            }
-        })
-    });
+    let mut words = VecDeque::new();
+    // The pipe closes when the child ends.
+    let stderr = child.stderr.take().map(BufReader::new);
+    for line in stderr.into_iter().flat_map(BufReader::lines).map_while(Result::ok) {
+        if words.len() == KEPT_LINES {
+            words.pop_front();
+        }
+        words.push_back(line);
+    }
     let how = match child.wait() {
         Ok(status) => format!("anvil ended with {status}"),
         Err(e) => format!("anvil cannot be waited for ({e})"),
     };
-    if let Some(reader) = reader {
-        // A panic there loses the last words only.
-        let _ = reader.join();
-    }
-    let words = words.lock();
     let words: Vec<_> = words.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect();
     if words.is_empty() { how } else { format!("{how}: {}", words.join(" / ")) }
 }

@@ -60,32 +60,30 @@ impl Call {
     }
 }
 
-impl Chain {
-    /// The last second in which a call can succeed, chain time: the earliest of all expiries that it depends on.
-    pub(super) async fn expiry(&self, call: &Call) -> Result<u64, ChainError> {
-        let (signed_until, inner) = unwrapped(call);
-        let voucher = match call {
-            Call::Sponsored { account, .. } => self.voucher(*account).await?,
-            _ => None,
-        };
-        let voucher = voucher.as_ref();
-        let possible_until = match inner {
-            Some(Call::Settle { bid, accept }) => settlement_expiry(&bid.order, &accept.order, voucher),
-            Some(Call::SettleAll { trades }) => trades
-                .iter()
-                .map(|(bid, accept)| settlement_expiry(&bid.order, &accept.order, voucher))
-                .fold(u64::MAX, u64::min),
-            Some(Call::TopUp { id, .. } | Call::Reject { id }) => {
-                let lease = self.lease(id).await?;
-                // What is wrong with any other lease, the simulation says.
-                let funds_end = (lease.state == LeaseState::Active).then_some(u64::from(lease.funded_until));
-                let voucher_end = voucher.map(|voucher| voucher.terms.end).filter(|end| *end > self.now());
-                funds_end.into_iter().chain(voucher_end).min().map_or(u64::MAX, |end| end.saturating_sub(1))
-            }
-            _ => u64::MAX,
-        };
-        Ok(signed_until.min(possible_until))
-    }
+/// The last second in which a call can succeed, chain time: the earliest of all expiries that it depends on.
+pub(super) async fn expiry(chain: &Chain, call: &Call) -> Result<u64, ChainError> {
+    let (signed_until, inner) = unwrapped(call);
+    let voucher = match call {
+        Call::Sponsored { account, .. } => chain.payments().voucher(*account).await?,
+        _ => None,
+    };
+    let voucher = voucher.as_ref();
+    let possible_until = match inner {
+        Some(Call::Settle { bid, accept }) => settlement_expiry(&bid.order, &accept.order, voucher),
+        Some(Call::SettleAll { trades }) => trades
+            .iter()
+            .map(|(bid, accept)| settlement_expiry(&bid.order, &accept.order, voucher))
+            .fold(u64::MAX, u64::min),
+        Some(Call::TopUp { id, .. } | Call::Reject { id }) => {
+            let lease = chain.lease(id).await?;
+            // What is wrong with any other lease, the simulation says.
+            let funds_end = (lease.state == LeaseState::Active).then_some(u64::from(lease.funded_until));
+            let voucher_end = voucher.map(|voucher| voucher.terms.end).filter(|end| *end > chain.now());
+            funds_end.into_iter().chain(voucher_end).min().map_or(u64::MAX, |end| end.saturating_sub(1))
+        }
+        _ => u64::MAX,
+    };
+    Ok(signed_until.min(possible_until))
 }
 
 /// Until when a call is signed, and what it does to a lease.

@@ -6,7 +6,6 @@
 
 mod demands;
 pub(crate) mod rules;
-pub(crate) mod state;
 
 use std::time::Duration;
 
@@ -53,14 +52,12 @@ impl Chain {
     /// Those of [`Chain::execute`], and [`ChainError::Denied`].
     pub async fn send_for(&self, call: Call, requester: Requester) -> Result<TxReport, ChainError> {
         let (purpose, work) = demands::kind_of(&call);
-        let expires_at = Box::pin(self.expiry(&call)).await?;
+        let expires_at = Box::pin(demands::expiry(self, &call)).await?;
         // A settlement has arrived with its ask, and was checked then.
         if purpose != Purpose::Settlement {
             self.check_request(requester, purpose, expires_at).await?;
         }
-        let (to, input) = call.encode(self.deployment())?;
-        let at_stake = Box::pin(self.at_stake(&call, self.native_price())).await?;
-        let order = TxRequest { call: call.name(), to: TxKind::Call(to), input, value: 0, at_stake };
+        let order = Box::pin(self.tx_request(&call)).await?;
         Box::pin(self.pass_gate(Request { order, requester, purpose, work, expires_at })).await
     }
 
@@ -118,22 +115,22 @@ impl Chain {
             Some(turn) => Some(timeout(TURN_WITHIN, turn.lock()).await.map_err(|_| Denial::Busy)?),
             None => None,
         };
-        let max_gas = self.gas_schedule().await?.gas(work);
+        let max_gas = self.gas().schedule().await?.gas(work);
         // A rollup charges for call data beside the gas.
         if order.input.len() > work.data_bytes {
             return Err(Denial::TooMuchGas { max_gas }.into());
         }
         let block_time = self.median_block_time(BLOCK_TIME_LIFE).await?;
-        let pass = Pass { requester, purpose, expires_at, block_time, max_gas, clock: self };
-        let sent = Box::pin(self.sender().send_with(&order, Some(&pass))).await;
+        let pass = Pass { requester, purpose, expires_at, block_time, max_gas, clock: self.clock() };
+        let sent = Box::pin(self.sender().send(&order, Some(&pass))).await;
         // A call that runs out of gas inside another contract reverts.
         if matches!(sent, Err(ChainError::Denied(Denial::TooMuchGas { .. }) | ChainError::Reverted { .. }))
-            && let Err(error) = self.sender().gas_schedule(DOUBTED_AFTER).await
+            && let Err(error) = self.gas().schedule_within(DOUBTED_AFTER).await
         {
             tracing::debug!(%error, "cannot measure the chain's gas prices again");
         }
         let receipt = sent?;
-        self.follow_closely();
+        self.tempo().follow_closely();
         report(order.call, &receipt, self.deployment().market)
     }
 

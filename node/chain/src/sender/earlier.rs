@@ -28,7 +28,7 @@ impl Sender {
             return Ok(None);
         }
         open.sort_by_key(|flight| flight.nonce);
-        let mut mined = self.count(self.rpc.read_block().await?.into()).await?;
+        let mut mined = self.rpc.nonce(self.address, self.rpc.read_block().await?.into()).await?;
         for mut flight in open {
             if flight.nonce < mined {
                 match Box::pin(self.book_unattended(&flight)).await {

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Relayed;
-use crate::gate::rules::Losses;
+use crate::{error::JournalError, gate::rules::Losses};
 
 /// Fees in wei per gas (EIP-1559).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,18 +60,18 @@ fn no_limit() -> u128 {
 }
 
 /// Where transactions are written down before they are sent, so that a process that starts again waits for
-/// those of the one before, and replaces them when they are stuck. The text of an error is for people.
+/// those of the one before, and replaces them when they are stuck.
 pub trait Journal: std::fmt::Debug + Send + Sync {
     /// All that are written down.
-    fn flights(&self) -> Result<Vec<Flight>, String>;
+    fn flights(&self) -> Result<Vec<Flight>, JournalError>;
     /// Writes one down, durably, in place of another one with its sender and nonce.
-    fn note(&self, flight: &Flight) -> Result<(), String>;
+    fn note(&self, flight: &Flight) -> Result<(), JournalError>;
     /// Forgets one whose nonce is used, or that is given up.
-    fn forget(&self, flight: &Flight) -> Result<(), String>;
+    fn forget(&self, flight: &Flight) -> Result<(), JournalError>;
     /// What transactions for others have lost.
-    fn losses(&self) -> Result<Losses, String>;
+    fn losses(&self) -> Result<Losses, JournalError>;
     /// Replaces that, durably.
-    fn note_losses(&self, losses: &Losses) -> Result<(), String>;
+    fn note_losses(&self, losses: &Losses) -> Result<(), JournalError>;
 }
 
 /// A journal that ends with the process: for commands whose user sees how their transaction ends.
@@ -81,30 +81,26 @@ pub(crate) struct Unwritten {
     losses: Mutex<Losses>,
 }
 
-impl Unwritten {
-    fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<(Address, u64), Flight>) -> T) -> Result<T, String> {
-        Ok(work(&mut self.flights.lock()))
-    }
-}
-
 impl Journal for Unwritten {
-    fn flights(&self) -> Result<Vec<Flight>, String> {
-        self.with(|flights| flights.values().cloned().collect())
+    fn flights(&self) -> Result<Vec<Flight>, JournalError> {
+        Ok(self.flights.lock().values().cloned().collect())
     }
 
-    fn note(&self, flight: &Flight) -> Result<(), String> {
-        self.with(|flights| drop(flights.insert((flight.from, flight.nonce), flight.clone())))
+    fn note(&self, flight: &Flight) -> Result<(), JournalError> {
+        self.flights.lock().insert((flight.from, flight.nonce), flight.clone());
+        Ok(())
     }
 
-    fn forget(&self, flight: &Flight) -> Result<(), String> {
-        self.with(|flights| drop(flights.remove(&(flight.from, flight.nonce))))
+    fn forget(&self, flight: &Flight) -> Result<(), JournalError> {
+        self.flights.lock().remove(&(flight.from, flight.nonce));
+        Ok(())
     }
 
-    fn losses(&self) -> Result<Losses, String> {
+    fn losses(&self) -> Result<Losses, JournalError> {
         Ok(self.losses.lock().clone())
     }
 
-    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
+    fn note_losses(&self, losses: &Losses) -> Result<(), JournalError> {
         self.losses.lock().clone_from(losses);
         Ok(())
     }

@@ -34,8 +34,11 @@ impl Sender {
                 return Ok(receipt);
             }
             // Most receipts come sooner. An RPC that does not answer is no evidence.
-            let mined =
-                if started.elapsed() < LOST_AFTER { None } else { self.count(BlockId::latest()).await.ok() };
+            let mined = if started.elapsed() < LOST_AFTER {
+                None
+            } else {
+                self.rpc.nonce(self.address, BlockId::latest()).await.ok()
+            };
             taken = match mined {
                 Some(mined) if mined > flight.nonce => taken.or_else(|| Some(Instant::now())),
                 // Another endpoint is asked by now, or a block was taken back.
@@ -100,11 +103,11 @@ impl Sender {
         let next = if self.is_hopeless(flight).await { self.cancellation(flight) } else { flight.clone() };
         let bump = |fee: u128| fee.saturating_mul(BUMP_NUMERATOR) / BUMP_DENOMINATOR + 1;
         let wanted = Fees { max: bump(flight.fees.max), priority: bump(flight.fees.priority) };
-        let market = self.fees().await.map_or(wanted, |now| Fees {
+        let market = self.gas.fees().await.map_or(wanted, |now| Fees {
             max: now.max.max(wanted.max),
             priority: now.priority.max(wanted.priority),
         });
-        self.note_if_capped(flight, market);
+        self.gas.note_if_capped(flight, market);
         let affordable = self
             .rpc
             .balance(self.address)

@@ -9,9 +9,9 @@ use super::{Flight, Sender};
 use crate::{
     error::ChainError,
     gate::rules::{Loss, Losses, Purpose, Requester, check_sending},
-    gate::state::Gate,
+    measured::Measured,
     receipt::Receipt,
-    time::ChainTime,
+    time::HeadClock,
 };
 
 /// What the Market says when a provider has made a settlement fail: this node, or the partner of a resale.
@@ -20,6 +20,15 @@ const OF_PROVIDERS: [&str; 2] = ["ProviderFunds", "AcceptIsRevoked"];
 const WAS_MADE: &str = "CallWasMade";
 /// Seconds for which someone else's transaction may hold up this key's own, however late it expires.
 const MAX_STUCK: u64 = 120;
+
+/// What the gate keeps in memory.
+#[derive(Debug, Default)]
+pub(crate) struct Gate {
+    pub(crate) block_time: Measured<u64>,
+    /// One of each at a time leaves the key free for the node's own transactions. Capacity bounds the settlements.
+    pub(crate) relay_turn: tokio::sync::Mutex<()>,
+    pub(crate) lease_turn: tokio::sync::Mutex<()>,
+}
 
 /// The terms on which a transaction is sent for someone else.
 pub(crate) struct Pass<'a> {
@@ -30,7 +39,7 @@ pub(crate) struct Pass<'a> {
     /// Seconds between blocks.
     pub(crate) block_time: u64,
     pub(crate) max_gas: u64,
-    pub(crate) clock: &'a dyn ChainTime,
+    pub(crate) clock: &'a HeadClock,
 }
 
 /// What the journal keeps of those terms.

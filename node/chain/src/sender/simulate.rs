@@ -8,10 +8,11 @@ use std::time::Duration;
 use alloy::{
     eips::BlockId, network::TransactionBuilder as _, providers::Provider as _, transports::TransportError,
 };
+use alloy_primitives::Address;
 use tokio::time::Instant;
 
-use super::{Fees, Sender, TxRequest, UNKNOWN, revert};
-use crate::{error::ChainError, transport::mentions};
+use super::{Fees, TxRequest, UNKNOWN, request, revert};
+use crate::{error::ChainError, rpc::Rpc, transport::mentions};
 
 /// How long the next block is waited for: longer than those of any supported chain take.
 const NEXT_BLOCK_WITHIN: Duration = Duration::from_secs(15);
@@ -32,46 +33,39 @@ pub(super) enum Trial {
     AsInBlock { gas: u64, fees: Fees },
 }
 
-impl Sender {
+/// A call that is about to be sent.
+pub(super) struct Simulation<'a> {
+    pub(super) rpc: &'a Rpc,
+    pub(super) from: Address,
+    pub(super) order: &'a TxRequest,
+    /// The height that it must build on, if another transaction went out lately.
+    pub(super) block: Option<u64>,
+    /// How often the height is asked for while the next block is awaited.
+    pub(super) poll: Duration,
+}
+
+impl Simulation<'_> {
     /// A refusal by the contract comes back decoded.
-    pub(super) async fn simulate(
-        &self,
-        order: &TxRequest,
-        trial: Trial,
-        block: Option<u64>,
-    ) -> Result<Gas, ChainError> {
-        let pending = self.run(order, trial, BlockId::pending());
-        let Some(block) = block else { return pending.await? };
-        match tokio::try_join!(pending, self.run(order, trial, block.into()))? {
+    pub(super) async fn run(&self, trial: Trial) -> Result<Gas, ChainError> {
+        let pending = self.run_at(trial, BlockId::pending());
+        let Some(block) = self.block else { return pending.await? };
+        match tokio::try_join!(pending, self.run_at(trial, block.into()))? {
             (Ok(one), Ok(other)) => Ok(match trial {
                 Trial::Estimate { .. } => one.max(other),
                 Trial::AsInBlock { .. } => one.and(other),
             }),
             (Err(_), Err(refusal)) => Err(refusal),
             (pending, _) => match self.block_after(block).await? {
-                Some(next) => self.run(order, trial, next.into()).await?,
+                Some(next) => self.run_at(trial, next.into()).await?,
                 None => pending,
             },
         }
     }
 
-    /// The next nonce: never one that is used at `block`.
-    pub(super) async fn next_nonce(&self, block: Option<u64>) -> Result<u64, ChainError> {
-        let pending = self.count(BlockId::pending());
-        let Some(block) = block else { return pending.await };
-        let (pending, mined) = tokio::try_join!(pending, self.count(block.into()))?;
-        Ok(pending.max(mined))
-    }
-
     /// The outer error is the endpoint's, the inner one the contract's.
-    async fn run(
-        &self,
-        order: &TxRequest,
-        trial: Trial,
-        block: BlockId,
-    ) -> Result<Result<Gas, ChainError>, ChainError> {
-        let (provider, mut request) =
-            (self.rpc.provider(), self.request(order.to, &order.input, order.value));
+    async fn run_at(&self, trial: Trial, block: BlockId) -> Result<Result<Gas, ChainError>, ChainError> {
+        let provider = self.rpc.provider();
+        let mut request = request(self.from, self.order.to, &self.order.input, self.order.value);
         let (method, answer) = match trial {
             Trial::Estimate { max_gas } => {
                 request.gas = max_gas;
@@ -99,7 +93,7 @@ impl Sender {
             reason = called.err().as_ref().and_then(revert).or(reason);
         }
         match reason {
-            Some((name, text)) => Ok(Err(ChainError::Reverted { call: order.call, name, text })),
+            Some((name, text)) => Ok(Err(ChainError::Reverted { call: self.order.call, name, text })),
             None if says(&error, &LACKS_MONEY) || (is_limited && says(&error, &LACKS_GAS)) => Ok(Ok(None)),
             None => Err(self.rpc.error(method, &error)),
         }
@@ -113,7 +107,7 @@ impl Sender {
             if height > block {
                 return Ok(Some(height));
             }
-            tokio::time::sleep(self.options.receipt_poll).await;
+            tokio::time::sleep(self.poll).await;
         }
         Ok(None)
     }

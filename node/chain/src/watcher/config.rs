@@ -57,7 +57,7 @@ pub struct WatchConfig {
     pub confirmation_time: Duration,
     /// Which blocks are handed on sooner.
     pub finality: Finality,
-    /// How often the head is asked for while nobody calls [`crate::Chain::follow_closely`]; no effect unless it is above `poll`.
+    /// How often the head is asked for while nobody calls [`crate::Tempo::follow_closely`]; no effect unless it is above `poll`.
     pub idle_poll: Duration,
     /// A WebSocket endpoint that announces new blocks, so that polls without one are saved.
     pub ws_url: Option<String>,

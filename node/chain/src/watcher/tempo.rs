@@ -12,13 +12,15 @@ use tokio::{
 };
 
 /// How long one request for attention lasts.
-pub(super) const LINGER: Duration = Duration::from_secs(10);
+const LINGER: Duration = Duration::from_secs(10);
+/// A poll that is younger is good enough for a reader.
+const FRESH_FOR: Duration = Duration::from_secs(2);
 /// How long a caller waits for the watcher to catch up.
-pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+const PATIENCE: Duration = Duration::from_secs(4);
 /// A watcher that has had unread blocks for this long is behind.
-pub(super) const BEHIND_AFTER: Duration = Duration::from_secs(15);
+const BEHIND_AFTER: Duration = Duration::from_secs(15);
 /// So many unread blocks are the usual work of one poll.
-pub(super) const FEW_BLOCKS: u64 = 8;
+const FEW_BLOCKS: u64 = 8;
 /// How often a rest is checked for a suspension of the host.
 const CHECK_CLOCK_EVERY: Duration = Duration::from_secs(1);
 /// If the wall clock gains more seconds between two such checks, the host was suspended.
@@ -30,25 +32,25 @@ const READERS_BURST: u32 = 60;
 /// The same for all peers together.
 const PEERS_BURST: u32 = 20;
 
-/// Shared by the watcher and its users.
+/// Steers and observes the watcher, which shares it with the users of a [`Chain`](crate::Chain).
 #[derive(Debug)]
-pub(crate) struct Tempo(pub(super) watch::Sender<State>);
+pub struct Tempo(watch::Sender<State>);
 
 #[derive(Debug)]
-pub(super) struct State {
-    pub(crate) wanted_at: Instant,
+struct State {
+    wanted_at: Instant,
     /// From the start of a rest until a poll has read every confirmed block again.
-    pub(crate) is_stale: bool,
+    is_stale: bool,
     /// When such a poll has last ended.
-    pub(crate) polled_at: Instant,
+    polled_at: Instant,
     /// From the grant of an extra poll until its end.
-    pub(crate) has_extra_poll: bool,
+    has_extra_poll: bool,
     readers: Allowance,
     peers: Allowance,
     /// When the last rest has ended, or will.
     rests_until: Option<Instant>,
     /// Confirmed blocks that are not read, and since when there have been some.
-    pub(crate) backlog: Option<(u64, Instant)>,
+    backlog: Option<(u64, Instant)>,
 }
 
 impl State {
@@ -57,14 +59,14 @@ impl State {
     }
 
     /// Whether a poll is under way or due that reads every confirmed block.
-    pub(super) fn is_awake(&self) -> bool {
+    fn is_awake(&self) -> bool {
         self.is_wanted() || self.has_extra_poll
     }
 }
 
 /// Who asks for an extra poll.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Asker {
+enum Asker {
     Reader,
     Peer,
 }
@@ -109,6 +111,58 @@ impl Default for Tempo {
 }
 
 impl Tempo {
+    /// Has the watcher follow every block for the next ten seconds.
+    pub fn follow_closely(&self) {
+        self.0.send_modify(|state| state.wanted_at = Instant::now());
+    }
+
+    /// The same, and waits a few seconds at most until a resting watcher has polled. Chain time is then current, also on a host
+    /// that was suspended.
+    pub async fn wake(&self) {
+        self.follow_closely();
+        self.wait(PATIENCE, |state| !state.is_stale).await;
+    }
+
+    /// Has a resting watcher read all confirmed blocks once, and waits a few seconds at most for that. Who calls this again and
+    /// again uses up an allowance, and then gets the state of the last regular poll.
+    pub async fn refresh(&self) {
+        if self.has_rested(FRESH_FOR) {
+            self.ask(Asker::Reader);
+        }
+        self.wait(PATIENCE, |state| !state.is_stale || !state.is_awake()).await;
+    }
+
+    /// The same for a peer's hint that something has changed, with an allowance of its own and without waiting.
+    pub fn take_hint(&self) {
+        self.ask(Asker::Peer);
+    }
+
+    /// Whether the watcher has polled only seldom for the last ten seconds. Other periodic reads can then wait too.
+    #[must_use]
+    pub fn is_resting(&self) -> bool {
+        self.has_rested(LINGER)
+    }
+
+    fn has_rested(&self, at_least: Duration) -> bool {
+        let state = self.0.borrow();
+        state.is_stale && state.polled_at.elapsed() >= at_least
+    }
+
+    /// Whether an event of the next block would be seen in time. Waits a few seconds at most for that.
+    pub async fn keeps_up(&self) -> bool {
+        let is_usual =
+            |(blocks, since): (u64, Instant)| blocks <= FEW_BLOCKS && since.elapsed() < BEHIND_AFTER;
+        self.follow_closely();
+        self.wait(PATIENCE, |state| !state.is_stale && state.backlog.is_none_or(is_usual)).await
+    }
+
+    /// How many confirmed blocks are unread, if the watcher has been behind for a while.
+    #[must_use]
+    pub fn blocks_behind(&self) -> Option<u64> {
+        let (blocks, since) = self.0.borrow().backlog?;
+        (since.elapsed() >= BEHIND_AFTER).then_some(blocks)
+    }
+
     pub(super) fn is_wanted(&self) -> bool {
         self.0.borrow().is_wanted()
     }
@@ -117,12 +171,8 @@ impl Tempo {
         self.0.borrow().has_extra_poll
     }
 
-    pub(super) fn want(&self) {
-        self.0.send_modify(|state| state.wanted_at = Instant::now());
-    }
-
     /// Grants an extra poll, unless one is coming anyway or the allowance is used up.
-    pub(super) fn ask(&self, asker: Asker) {
+    fn ask(&self, asker: Asker) {
         self.0.send_if_modified(|state| {
             if state.is_awake() {
                 return false;
@@ -147,7 +197,7 @@ impl Tempo {
             }
             // Chain time stands still on a suspended host, so a deadline may be nearer than it seems.
             if wall::unix_seconds().saturating_sub(before) > SUSPENDED_SECONDS {
-                self.want();
+                self.follow_closely();
             }
         }
         self.0.send_modify(|state| state.rests_until = Some(Instant::now()));
@@ -175,7 +225,7 @@ impl Tempo {
     }
 
     /// Says whether the condition came true in time.
-    pub(super) async fn wait(&self, limit: Duration, condition: impl FnMut(&State) -> bool) -> bool {
+    async fn wait(&self, limit: Duration, condition: impl FnMut(&State) -> bool) -> bool {
         timeout(limit, self.0.subscribe().wait_for(condition)).await.is_ok()
     }
 }

@@ -25,7 +25,7 @@ async fn tokens_go_in_and_out() {
     assert_eq!(error.revert_name(), Some("InsufficientFree"), "{error}");
     let error = chain.execute(Call::Deposit { amount: 4 * CTK }).await.unwrap_err();
     assert_eq!(error.revert_name(), Some("ERC20InsufficientAllowance"), "{error}");
-    assert_eq!(chain.allowance(chain.address()).await.unwrap(), 0);
+    assert_eq!(chain.token().allowance(chain.address()).await.unwrap(), 0);
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ async fn a_deployment_on_polygon_pays_its_fees() {
 async fn until_held_back(chain: &Chain) -> HeldBack {
     let found = async {
         loop {
-            if let Some(held) = chain.held_back() {
+            if let Some(held) = chain.gas().held_back() {
                 return held;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -72,7 +72,7 @@ async fn a_transaction_that_is_stuck_at_the_cap_is_reported_until_it_is_mined() 
     let (sent, held) = tokio::join!(chain.execute(Call::Approve { amount: CTK }), watched);
     sent.unwrap();
     assert_eq!((held.hold, held.calls), (FeeHold::StuckAtFee { cap: 5 * GWEI }, vec!["approve".to_owned()]));
-    assert_eq!(chain.held_back(), None);
+    assert_eq!(chain.gas().held_back(), None);
 }
 
 #[tokio::test]

@@ -115,7 +115,7 @@ async fn what_is_in_replaced_contracts_is_listed_until_it_has_ended() {
         trust(TrustCall::Release { worth: CTK }),
     ];
     send(&old, making).await;
-    let account = old.vouchers_of(me).await.unwrap()[0].account;
+    let account = old.payments().vouchers_of(me).await.unwrap()[0].account;
 
     let (mended, _) = replace(&world, &world.deployment, &dir).await;
     let new = Chain::connect(world.anvil.url(), mended, world.deployer.clone()).await.unwrap();
@@ -129,8 +129,8 @@ async fn what_is_in_replaced_contracts_is_listed_until_it_has_ended() {
     assert_eq!(replaced.leftovers(me, me).await.unwrap(), all);
     let holder = replaced.leftovers(account, Address::repeat_byte(7)).await.unwrap();
     assert_eq!(holder, [Leftover::HeldVoucher(account)]);
-    assert!(replaced.is_arbiter(old.arbiter_of(&terms).await.unwrap()).await.unwrap());
-    assert!(!replaced.is_arbiter(new.arbiter_of(&terms).await.unwrap()).await.unwrap());
+    assert!(replaced.is_arbiter(old.uptime().arbiter_of(&terms).await.unwrap()).await.unwrap());
+    assert!(!replaced.is_arbiter(new.uptime().arbiter_of(&terms).await.unwrap()).await.unwrap());
 
     world.anvil.advance(CLAIM_AFTER + 2 * HOUR).await.unwrap();
     let ending = vec![

@@ -137,9 +137,9 @@ async fn a_transaction_that_is_never_mined_is_unclear_and_does_not_block_the_nex
     assert!(matches!(error, ChainError::Unconfirmed { .. }) && error.is_unclear(), "{error}");
     world.anvil.mine(1).await.unwrap();
     world.anvil.provider().anvil_set_auto_mine(true).await.unwrap();
-    assert_eq!(chain.allowance(chain.address()).await.unwrap(), CTK, "it was mined after all");
+    assert_eq!(chain.token().allowance(chain.address()).await.unwrap(), CTK, "it was mined after all");
     chain.execute(Call::Approve { amount: 2 * CTK }).await.unwrap();
-    assert_eq!(chain.allowance(chain.address()).await.unwrap(), 2 * CTK);
+    assert_eq!(chain.token().allowance(chain.address()).await.unwrap(), 2 * CTK);
 }
 
 /// A node that ended while its transaction was in the pool, at a fee that no block takes.
@@ -330,6 +330,6 @@ mod waiting {
         let error = sent.await.unwrap().unwrap_err();
         assert!(matches!(error, ChainError::Superseded { nonce: n, .. } if n == nonce), "{error}");
         assert!(error.to_string().contains("used by another program"), "{error}");
-        assert_eq!(chain.allowance(chain.address()).await.unwrap(), 0);
+        assert_eq!(chain.token().allowance(chain.address()).await.unwrap(), 0);
     }
 }

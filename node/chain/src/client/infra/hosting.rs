@@ -1,11 +1,16 @@
 //! What a host does and hears in an application, where the two versions differ.
 
-use alloy::{providers::Provider as _, sol_types::SolValue as _};
+use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use sublet_contracts::{Application as Contract, Application2, IApplication};
 
-use super::{Application, ChainError, TxReport, Version};
-use crate::{error::unreadable_log, parts::Parts};
+use super::Application;
+use crate::{
+    call::TxReport,
+    error::{ChainError, unreadable_log},
+    parts::send_in_parts,
+    version::Version,
+};
 
 /// Whether an epoch has lasted twice its time. Its hosts' nodes would have closed it, so they are gone or have left.
 #[must_use]
@@ -17,20 +22,14 @@ impl Application {
     /// Says which workers are up in an epoch, in several transactions if one would need too much gas.
     ///
     /// # Errors
-    /// As [`super::Chain::execute`]; the second version refuses it once that epoch is over.
+    /// As [`crate::Chain::execute`]; the second version refuses it once that epoch is over.
     pub async fn report(
         &self,
         number: u32,
         node: B256,
         reports: Vec<IApplication::Report>,
     ) -> Result<TxReport, ChainError> {
-        let mut parts = Parts::of(&reports);
-        loop {
-            let sent = Box::pin(self.report_part(number, node, parts.current().to_vec())).await;
-            if let Some(last) = parts.advance(sent)? {
-                return Ok(last);
-            }
-        }
+        send_in_parts(&reports, |part| self.report_part(number, node, part.to_vec())).await
     }
 
     async fn report_part(
@@ -56,7 +55,7 @@ impl Application {
         Ok(match (epoch.drawBlock, self.version) {
             (0, _) => false,
             (block, Version::First) => self.chain.newest().head.number > block,
-            (number, Version::Second) => self.chain.revealed_seed(number).await?.is_some(),
+            (number, Version::Second) => self.chain.validators().revealed_seed(number).await?.is_some(),
         })
     }
 
@@ -68,9 +67,7 @@ impl Application {
         if self.version == Version::Second {
             return Ok(Bytes::new());
         }
-        let rpc = self.chain.rpc();
-        let block =
-            rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into())).await?;
+        let block = self.chain.rpc().full_block(number).await?;
         let problem =
             |reason: &str| ChainError::Decode { what: "a block's header", reason: reason.to_owned() };
         let header = block.ok_or_else(|| problem("the endpoint does not have the block"))?.header;
@@ -91,7 +88,7 @@ impl Application {
         }
         let found = self.ask(Application2::announcedCall {}).await?;
         let settings = IApplication::Settings::abi_decode(&found.settings_.abi_encode());
-        let settings = settings.map_err(|error| unreadable_log(error.to_string()))?;
+        let settings = settings.map_err(unreadable_log)?;
         Ok((found.dueAt > 0).then_some((settings, found.dueAt)))
     }
 

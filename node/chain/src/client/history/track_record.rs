@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy::{rpc::types::Filter, sol_types::SolEvent as _};
 use alloy_primitives::Address;
 use sublet_contracts::Market;
 use sublet_market::{EndReason, LeaseState, MarketEvent};
 
-use super::{client::Chain, error::ChainError, event, lease::LeaseView};
+use super::{HistoryClient, IDS_AT_ONCE};
+use crate::{error::ChainError, event, lease::LeaseView};
 
-/// The newest leases that are counted. Reading them takes a request for each [`LEASES_AT_ONCE`].
+/// The newest leases that are counted. Reading them takes a request for each [`IDS_AT_ONCE`].
 const MAX_LEASES: usize = 10_000;
-const LEASES_AT_ONCE: usize = 100;
 
 /// One provider's leases.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -67,24 +66,19 @@ impl TrackRecord {
     }
 }
 
-impl Chain {
+impl HistoryClient<'_> {
     /// Counts the newest leases of one provider, or of the whole market.
-    ///
-    /// # Errors
-    /// The RPC does not answer.
-    pub async fn track_records(&self, provider: Option<Address>) -> Result<TrackRecords, ChainError> {
-        let mut filter = Filter::new()
-            .address(self.deployment().market)
-            .event_signature(Market::LeaseOpened::SIGNATURE_HASH);
+    pub async fn track_records(self, provider: Option<Address>) -> Result<TrackRecords, ChainError> {
+        let mut filter = event::filter::<Market::LeaseOpened>(self.0.deployment().market);
         if let Some(provider) = provider {
             filter = filter.topic3(provider.into_word());
         }
-        let history = self.scan(&[filter], self.deployment().block, (MAX_LEASES, |_| true)).await?;
+        let history = self.0.scanner().scan(&[filter], (MAX_LEASES, |_| true)).await?;
         let logs = &history.logs[history.logs.len().saturating_sub(MAX_LEASES)..];
         let first_block = if logs.len() == MAX_LEASES { logs[0].block_number } else { history.cut_at };
         let mut records = TrackRecords::default();
         if let Some(block) = first_block {
-            records.since = self.block_timestamp(block).await?;
+            records.since = self.0.block_timestamp(block).await?;
         }
         let mut opened = Vec::new();
         for log in logs {
@@ -92,9 +86,9 @@ impl Chain {
                 opened.push((id, max_duration));
             }
         }
-        let periods = (self.params().hold, self.params().notice);
-        for opened in opened.chunks(LEASES_AT_ONCE) {
-            let views = self.leases(opened.iter().map(|(id, _)| *id).collect()).await?;
+        let periods = (self.0.params().hold, self.0.params().notice);
+        for opened in opened.chunks(IDS_AT_ONCE) {
+            let views = self.0.leases(opened.iter().map(|(id, _)| *id).collect()).await?;
             // An endpoint that lags knows nothing of the newest.
             for (view, (_, max_duration)) in
                 views.iter().zip(opened).filter(|(view, _)| view.state != LeaseState::None)

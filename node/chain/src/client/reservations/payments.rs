@@ -10,9 +10,10 @@ use alloy_primitives::{Address, B256, U256};
 use sublet_contracts::Reservations::{self, ReservationsEvents as Event};
 use sublet_market::reserved::ReservationId;
 
+use super::ReservationsClient;
 use crate::{
-    client::Chain,
     error::{ChainError, unreadable_log},
+    event,
 };
 
 /// What a payment is for.
@@ -64,18 +65,18 @@ pub struct ReservationLoss {
     pub burned: u128,
 }
 
-impl Chain {
+impl ReservationsClient<'_> {
     /// A provider's hours that were refunded or given back: all since `since` (Unix seconds), and the earlier ones whose logs the
     /// RPC still has. None on a market without `Reservations`.
     ///
     /// # Errors
-    /// As [`Chain::reservation_payments`].
+    /// As [`Self::reservation_payments`].
     pub async fn reservation_losses(
-        &self,
+        self,
         provider: Address,
         since: u64,
     ) -> Result<Vec<ReservationLoss>, ChainError> {
-        let Ok(contract) = self.deployment().reservations() else { return Ok(Vec::new()) };
+        let Ok(contract) = self.0.deployment().reservations() else { return Ok(Vec::new()) };
         let issued = self.series_issued_by(provider).await?;
         if issued.is_empty() {
             return Ok(Vec::new());
@@ -88,8 +89,8 @@ impl Chain {
             all.event_signature(Reservations::Returned::SIGNATURE_HASH).topic2(provider.into_word()),
         ];
         let mut losses = Vec::new();
-        for log in self.complete(&filters, first, since).await? {
-            let event = Event::decode_log(&log.inner).map_err(|error| unreadable_log(error.to_string()))?;
+        for log in self.0.scanner().complete(&filters, first, since).await? {
+            let event = Event::decode_log(&log.inner).map_err(unreadable_log)?;
             let (token, bid, coins) = match &event.data {
                 Event::Refunded(e) => (e.id, Some(e.bid), e.burned),
                 Event::Returned(e) => (e.id, None, U256::ZERO),
@@ -97,8 +98,8 @@ impl Chain {
             };
             let id = ReservationId::of_token(token.saturating_to());
             if issued.iter().any(|series| series.number == id.series) {
-                let (_, tx, at) = self.place(&log).await?;
-                let burned = self.deployment().unit().base_units(coins.saturating_to());
+                let (_, tx, at) = self.0.scanner().place(&log).await?;
+                let burned = self.0.deployment().unit().base_units(coins.saturating_to());
                 losses.push(ReservationLoss { at, tx, id, bid, burned });
             }
         }
@@ -110,11 +111,11 @@ impl Chain {
     /// # Errors
     /// The RPC does not answer, or does not have the logs of that time.
     pub async fn reservation_payments(
-        &self,
+        self,
         wallet: Address,
         time: Range<u64>,
     ) -> Result<Vec<ReservationPayment>, ChainError> {
-        let Ok(contract) = self.deployment().reservations() else { return Ok(Vec::new()) };
+        let Ok(contract) = self.0.deployment().reservations() else { return Ok(Vec::new()) };
         // Most accounts have none, and need no search of the logs.
         let Some(first) = self.first_reservation_block(wallet).await? else { return Ok(Vec::new()) };
         let as_first = vec![
@@ -132,14 +133,14 @@ impl Chain {
             all.event_signature(as_second).topic2(wallet.into_word()),
         ];
         let mut payments = Vec::new();
-        for log in self.complete(&filters, first, time.start).await? {
-            let (_, tx, at) = self.place(&log).await?;
-            let event = Event::decode_log(&log.inner).map_err(|error| unreadable_log(error.to_string()))?;
+        for log in self.0.scanner().complete(&filters, first, time.start).await? {
+            let (_, tx, at) = self.0.scanner().place(&log).await?;
+            let event = Event::decode_log(&log.inner).map_err(unreadable_log)?;
             let (series, id, moved) = movements(&event.data, wallet);
             for (charge, coins) in
                 moved.into_iter().filter(|(_, coins)| time.contains(&at) && !coins.is_zero())
             {
-                let amount = self.deployment().unit().base_units(coins.saturating_to());
+                let amount = self.0.deployment().unit().base_units(coins.saturating_to());
                 payments.push(ReservationPayment { at, tx, charge, amount, series, id });
             }
         }
@@ -149,17 +150,20 @@ impl Chain {
     /// Whether the tokens behind a holder's bid were refunded, at `since` (Unix seconds) or later.
     ///
     /// # Errors
-    /// The market has no `Reservations`, or as [`Chain::reservation_payments`].
-    pub async fn was_refunded(&self, holder: Address, bid: B256, since: u64) -> Result<bool, ChainError> {
+    /// The market has no `Reservations`, or as [`Self::reservation_payments`].
+    pub async fn was_refunded(self, holder: Address, bid: B256, since: u64) -> Result<bool, ChainError> {
         let Some(first) = self.first_reservation_block(holder).await? else { return Ok(false) };
-        let refunds = Filter::new()
-            .address(self.deployment().reservations()?)
-            .event_signature(Reservations::Refunded::SIGNATURE_HASH);
-        Ok(!self.complete(&[refunds.topic1(holder.into_word()).topic2(bid)], first, since).await?.is_empty())
+        let refunds = event::filter::<Reservations::Refunded>(self.0.deployment().reservations()?);
+        Ok(!self
+            .0
+            .scanner()
+            .complete(&[refunds.topic1(holder.into_word()).topic2(bid)], first, since)
+            .await?
+            .is_empty())
     }
 
-    async fn first_reservation_block(&self, account: Address) -> Result<Option<u64>, ChainError> {
-        let block = self.reservations_view(Reservations::firstBlockOfCall { account }).await?;
+    async fn first_reservation_block(self, account: Address) -> Result<Option<u64>, ChainError> {
+        let block = self.view(Reservations::firstBlockOfCall { account }).await?;
         Ok((!block.is_zero()).then(|| block.saturating_to()))
     }
 }

@@ -1,7 +1,7 @@
 //! The only caller of `eth_getLogs`. It finds the widest range that an endpoint serves by bisection, and remembers it.
 //! Behind a narrow limit it asks for several ranges in one JSON-RPC batch.
 
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
 use alloy::{
     providers::Provider as _,
@@ -14,8 +14,8 @@ use alloy::{
 use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
-use super::{error::ChainError, rpc::Rpc, transport::mentions};
-use crate::span_limit::{MAX_SPAN, SLOW_SPAN, SpanLimit};
+use super::Rpc;
+use crate::{error::ChainError, transport::mentions};
 
 /// Requests that a caller with a cursor makes before it moves the cursor.
 const PAGES_A_STEP: u64 = 20;
@@ -25,6 +25,16 @@ const PRUNING_MARGIN: u64 = 64;
 const EXPIRED: i64 = 4_444;
 const PRUNED: [&str; 2] = ["pruned", "history unavailable"];
 const TOO_WIDE: [&str; 7] = ["range", "limit", "exceed", "too many", "too large", "too big", "more than"];
+/// Blocks that one request spans at most.
+const MAX_SPAN: u64 = 100_000;
+/// A request for more blocks than this may time out because of its size.
+const SLOW_SPAN: u64 = 2_000;
+/// Ranges in one batch: free plans often take no more.
+const BATCH: u64 = 10;
+/// How long ranges are asked for one by one after a batch has failed.
+const UNBATCHED_FOR: Duration = Duration::from_secs(600);
+/// A limit is tried again after this time: it may have been one on results, in a busy range.
+const REMEMBERED_FOR: Duration = Duration::from_secs(3_600);
 
 /// The end of a range at which reading starts.
 #[derive(Debug, Clone, Copy)]
@@ -73,6 +83,42 @@ fn cause(error: &TransportError) -> Cause {
             Cause::TooWide
         }
         _ => Cause::Unavailable,
+    }
+}
+
+/// What is known of an endpoint's limit, in blocks.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SpanLimit {
+    served: u64,
+    refused: Option<(u64, Instant)>,
+    batch_failed: Option<Instant>,
+}
+
+impl SpanLimit {
+    /// The span to ask for next.
+    fn span(&self) -> u64 {
+        match self.refused.filter(|(_, at)| at.elapsed() < REMEMBERED_FOR) {
+            None => MAX_SPAN,
+            Some((refused, _)) if self.served == 0 => (refused / 4).max(1),
+            Some((refused, _)) => self.served.midpoint(refused),
+        }
+    }
+
+    /// The blocks that one batch spans, once the limit is known exactly and if it is narrow.
+    fn batch_span(&self) -> Option<u64> {
+        let is_allowed = self.batch_failed.is_none_or(|at| at.elapsed() >= UNBATCHED_FOR);
+        (is_allowed && self.span() == self.served).then(|| (self.served * BATCH).min(SLOW_SPAN))
+    }
+
+    fn note_served(&mut self, span: u64) {
+        self.served = self.served.max(span);
+    }
+
+    fn note_refused(&mut self, span: u64) {
+        if span <= self.served {
+            self.served = 0;
+        }
+        self.refused = Some((span, Instant::now()));
     }
 }
 

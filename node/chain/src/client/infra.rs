@@ -1,8 +1,11 @@
 //! Applications whose infrastructure is specified on chain: the companion `Infra` and the contracts that it makes.
 
+pub(crate) mod hosting;
+mod key_releases;
+pub(crate) mod treasury;
+
 use alloy::{
     eips::BlockNumberOrTag,
-    rpc::types::Filter,
     sol_types::{SolCall, SolEvent as _, SolValue as _},
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
@@ -17,8 +20,13 @@ use sublet_infra::{
 };
 use sublet_market::Token;
 
-use super::{Call, Chain, ChainError, TxReport, Version};
-use crate::error::unreadable_log;
+use crate::{
+    call::{Call, TxReport},
+    client::Chain,
+    error::{ChainError, unreadable_log},
+    event,
+    version::Version,
+};
 
 /// A contract that a node calls for its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +58,7 @@ pub struct InfraOrder {
 /// An application of this network.
 #[derive(Debug, Clone)]
 pub struct Application {
-    pub(crate) chain: Chain,
+    chain: Chain,
     /// Where it is.
     pub address: Address,
     /// The votes on it.
@@ -78,16 +86,17 @@ pub struct Proposal {
     pub voting: (u64, u64),
 }
 
-impl Chain {
+/// Finds and calls applications. Its queries fail if the market has no `Infra`, or the RPC does not answer.
+#[derive(Debug, Clone, Copy)]
+pub struct InfraClient<'a>(pub(super) &'a Chain);
+
+impl InfraClient<'_> {
     /// All applications of this network, the oldest first.
-    ///
-    /// # Errors
-    /// The network has none of these contracts, or the RPC does not answer.
-    pub async fn applications(&self) -> Result<Vec<Address>, ChainError> {
+    pub async fn applications(self) -> Result<Vec<Address>, ChainError> {
         let mut all = Vec::new();
-        for version in self.deployment().versions() {
-            let factory = self.deployment().infra(*version)?;
-            all.extend(self.rpc().view("Infra.applications", factory, Infra::applicationsCall {}).await?);
+        for version in self.0.deployment().versions() {
+            let factory = self.0.deployment().infra(*version)?;
+            all.extend(self.0.rpc().view("Infra.applications", factory, Infra::applicationsCall {}).await?);
         }
         Ok(all)
     }
@@ -95,14 +104,15 @@ impl Chain {
     /// One of them.
     ///
     /// # Errors
-    /// [`ChainError::NoApplication`] if the factory has not made it; or as [`Chain::applications`].
-    pub async fn application(&self, address: Address) -> Result<Application, ChainError> {
-        for &version in self.deployment().versions().iter().rev() {
-            let (factory, call) =
-                (self.deployment().infra(version)?, Infra::isApplicationCall { application: address });
-            if self.rpc().view("Infra.isApplication", factory, call).await? {
-                let governance = self.rpc().view("governance", address, Contract::governanceCall {}).await?;
-                return Ok(Application { chain: self.clone(), address, governance, version });
+    /// [`ChainError::NoApplication`] if the factory has not made it.
+    pub async fn application(self, address: Address) -> Result<Application, ChainError> {
+        for &version in self.0.deployment().versions().iter().rev() {
+            let factory = self.0.deployment().infra(version)?;
+            let call = Infra::isApplicationCall { application: address };
+            if self.0.rpc().view("Infra.isApplication", factory, call).await? {
+                let governance =
+                    self.0.rpc().view("governance", address, Contract::governanceCall {}).await?;
+                return Ok(Application { chain: self.0.clone(), address, governance, version });
             }
         }
         Err(ChainError::NoApplication(address))
@@ -111,9 +121,9 @@ impl Chain {
     /// The application that a transaction has made.
     ///
     /// # Errors
-    /// It has made none, or the RPC does not answer.
-    pub async fn application_of(&self, tx: B256) -> Result<Application, ChainError> {
-        let receipt = self.rpc().recent_receipt(tx).await?;
+    /// Also if it has made none.
+    pub async fn application_of(self, tx: B256) -> Result<Application, ChainError> {
+        let receipt = self.0.rpc().recent_receipt(tx).await?;
         let logs = receipt.iter().flat_map(|receipt| receipt.inner.logs());
         let made = logs.filter_map(|log| Infra::Created::decode_log(&log.inner).ok()).next();
         let made =
@@ -125,26 +135,26 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Chain::execute`], and if there is no such application.
-    pub async fn carry_out(&self, order: &InfraOrder) -> Result<Vec<TxReport>, ChainError> {
+    pub async fn carry_out(self, order: &InfraOrder) -> Result<Vec<TxReport>, ChainError> {
         let mut done = Vec::new();
         let to = match (order.part, order.application) {
-            (InfraPart::Factory, _) | (_, None) => self.deployment().infra(self.deployment().newest())?,
+            (InfraPart::Factory, _) | (_, None) => self.0.deployment().infra(self.0.deployment().newest())?,
             (part, Some(address)) => {
                 let application = self.application(address).await?;
                 let to = match part {
                     InfraPart::Governance => application.governance,
-                    InfraPart::Treasury => self.deployment().treasury(application.version)?,
+                    InfraPart::Treasury => self.0.deployment().treasury(application.version)?,
                     InfraPart::Factory | InfraPart::Application => address,
                 };
                 if order.stake > 0 {
-                    let value = U256::from(self.deployment().unit().coins(order.stake));
+                    let value = U256::from(self.0.deployment().unit().coins(order.stake));
                     let data = CloudToken::approveCall { spender: to, value }.abi_encode().into();
-                    done.push(self.execute(Call::Infra { to: self.deployment().token, data }).await?);
+                    done.push(self.0.execute(Call::Infra { to: self.0.deployment().token, data }).await?);
                 }
                 to
             }
         };
-        done.push(self.execute(Call::Infra { to, data: order.data.clone() }).await?);
+        done.push(self.0.execute(Call::Infra { to, data: order.data.clone() }).await?);
         Ok(done)
     }
 }
@@ -260,18 +270,15 @@ impl Application {
     /// All proposals, the oldest first.
     ///
     /// # Errors
-    /// As [`Chain::transfers`].
+    /// The RPC does not answer.
     pub async fn proposals(&self) -> Result<Vec<Proposal>, ChainError> {
-        let made = Filter::new()
-            .address(self.governance)
-            .event_signature(Governance::ProposalCreated::SIGNATURE_HASH);
-        let logs = self.chain.past(&[made]).await?;
+        let made = event::filter::<Governance::ProposalCreated>(self.governance);
+        let logs = self.chain.scanner().past(&[made]).await?;
         let read = |log: &alloy::rpc::types::Log| {
             // The description as bytes: it need not be UTF-8, and the proposal is known by the hash of just these.
             type Said = (U256, Address, Vec<Address>, Vec<U256>, Vec<Bytes>, Vec<Bytes>, U256, U256, Bytes);
             let (id, proposer, targets, values, _, calls, start, end, description) =
-                Said::abi_decode_params(&log.data().data)
-                    .map_err(|error| unreadable_log(error.to_string()))?;
+                Said::abi_decode_params(&log.data().data).map_err(unreadable_log)?;
             let voting = (start.saturating_to(), end.saturating_to());
             Ok(Proposal { id, proposer, targets, values, calls, description, voting })
         };

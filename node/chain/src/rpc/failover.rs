@@ -8,20 +8,19 @@
 //! Machines live and die by the chain's time, so nobody wins by claiming the latest one. A head may be ahead of what
 //! this node expects by [`MOST_AHEAD`]; beyond that it counts only if most endpoints, and more than one, say the same.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use alloy::{eips::BlockNumberOrTag, providers::Provider as _};
+use parking_lot::Mutex;
+use sublet_base::wall;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::{
-    deployment::Deployment,
-    error::ChainError,
-    rpc::{Endpoint, Head, Rpc},
-};
+use super::{Endpoint, Head, Rpc};
+use crate::{deployment::Deployment, error::ChainError};
 
 /// How long an endpoint may take to answer in an election.
-pub(super) const PROBE_LIMIT: Duration = Duration::from_secs(3);
+pub(crate) const PROBE_LIMIT: Duration = Duration::from_secs(3);
 /// Heads that are so many seconds of chain time apart agree. One further behind the best, and by more than
 /// [`MOST_BLOCKS_BEHIND`], is not used.
 const MOST_SECONDS_APART: u64 = 30;
@@ -29,6 +28,29 @@ const MOST_SECONDS_APART: u64 = 30;
 const MOST_BLOCKS_BEHIND: u64 = 2;
 /// Seconds that a head may be ahead of the expected time on one endpoint's word: what clocks of hosts are wrong by.
 const MOST_AHEAD: u64 = 120;
+
+/// What endpoints have agreed on.
+#[derive(Debug)]
+pub(super) struct Agreement {
+    started: Instant,
+    /// The chain's time that most of them told, and when.
+    time: Mutex<Option<(u64, Instant)>>,
+}
+
+impl Default for Agreement {
+    fn default() -> Self {
+        Self { started: Instant::now(), time: Mutex::default() }
+    }
+}
+
+impl Agreement {
+    /// What the chain's time should be: the one that was agreed on, carried on by the monotonic clock, or the wall
+    /// clock's. The later one, as the first stands still while the host sleeps, and the second may be set wrong.
+    fn expected(&self) -> u64 {
+        let agreed = self.time.lock().map_or(0, |(time, at)| time.saturating_add(at.elapsed().as_secs()));
+        agreed.max(wall::unix_seconds())
+    }
+}
 
 impl Rpc {
     /// Whether there is a choice.
@@ -46,7 +68,7 @@ impl Rpc {
             return false;
         };
         if let Some(time) = agreed {
-            *self.agreement.time() = Some((time, Instant::now()));
+            *self.agreement.time.lock() = Some((time, Instant::now()));
         }
         let before = self.current();
         if chosen == before {
@@ -54,7 +76,7 @@ impl Rpc {
         }
         let (from, to) = (&self.endpoints[before].label, &self.endpoints[chosen].label);
         info!(%from, %to, "switching to an RPC endpoint that serves better");
-        self.switch_to(chosen);
+        self.current.store(chosen, Ordering::Relaxed);
         true
     }
 
@@ -74,12 +96,17 @@ impl Rpc {
         Err(ChainError::TimeDisputed { url: self.label().to_owned(), ahead })
     }
 
+    /// How long no two endpoints have agreed.
+    pub(crate) fn agreement_age(&self) -> Duration {
+        self.agreement.time.lock().map_or(self.agreement.started, |(_, at)| at).elapsed()
+    }
+
     fn is_credible(&self, head: &Head) -> bool {
         head.timestamp <= self.agreement.expected().saturating_add(MOST_AHEAD)
     }
 
     /// Whether an endpoint with this head knows the present. Where blocks come on demand only, all heads are old.
-    pub(super) fn is_current(&self, head: &Head, newest: &Head) -> bool {
+    pub(crate) fn is_current(&self, head: &Head, newest: &Head) -> bool {
         head.timestamp.saturating_add(MOST_AHEAD + MOST_SECONDS_APART) >= self.agreement.expected()
             || head.number.saturating_add(MOST_BLOCKS_BEHIND) >= newest.number
     }

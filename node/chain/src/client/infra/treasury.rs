@@ -6,8 +6,13 @@ use alloy::sol_types::{SolCall, SolValue as _};
 use alloy_primitives::{Address, B256, U256, keccak256};
 use sublet_contracts::{Application as Contract, IApplication, ITreasury, Treasury, TreasuryVotes};
 
-use super::{Application, Call, ChainError, SlotFinding, TxReport};
-use crate::parts::Parts;
+use super::Application;
+use crate::{
+    call::{Call, TxReport},
+    error::ChainError,
+    parts::send_in_parts,
+    trust_call::SlotFinding,
+};
 
 /// How long a second endpoint has for its answer.
 const SECOND_LIMIT: Duration = Duration::from_secs(10);
@@ -88,15 +93,9 @@ impl Application {
     /// Shows the treasury what committees have found of workers, in several transactions if one would need too much gas.
     ///
     /// # Errors
-    /// As [`super::Chain::execute`].
+    /// As [`crate::Chain::execute`].
     pub async fn attest(&self, findings: &[(WorkerPlace, SlotFinding)]) -> Result<TxReport, ChainError> {
-        let mut parts = Parts::of(findings);
-        loop {
-            let sent = Box::pin(self.attest_part(parts.current())).await;
-            if let Some(last) = parts.advance(sent)? {
-                return Ok(last);
-            }
-        }
+        send_in_parts(findings, |part| self.attest_part(part)).await
     }
 
     async fn attest_part(&self, findings: &[(WorkerPlace, SlotFinding)]) -> Result<TxReport, ChainError> {
@@ -125,7 +124,7 @@ impl Application {
     /// Shows that a host has reported one machine as two workers; the first version only.
     ///
     /// # Errors
-    /// As [`super::Chain::execute`].
+    /// As [`crate::Chain::execute`].
     pub async fn contradict(&self, host: Address, one: u16, other: u16) -> Result<TxReport, ChainError> {
         self.send_treasury(Treasury::contradictCall { application: self.address, host, one, other }).await
     }
@@ -147,7 +146,8 @@ impl Application {
         }
         let members = self.ask(Contract::membersCall {}).await?;
         let asked = rpc.others(SECOND_LIMIT).map(|other| async move {
-            let (what, to) = ("the application's answer", self.address);
+            let what = "the application's answer";
+            let to = self.address;
             let seen = other.view(what, to, Contract::epochCall {}).await.ok()?;
             let hosts = other.view(what, to, Contract::membersCall {}).await.ok()?;
             Some((seen.number, seen.seed, hosts))

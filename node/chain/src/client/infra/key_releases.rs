@@ -1,16 +1,17 @@
 //! The companion `KeyReleases`: the boots of confidential workers to which holders may release their shares.
 
 use alloy::{
-    rpc::types::{Filter, Log},
+    rpc::types::Log,
     sol_types::{SolCall as _, SolEvent as _},
 };
 use alloy_primitives::{Address, B256};
 use sublet_contracts::KeyReleases::{self, Recorded};
 
+use super::Application;
 use crate::{
     call::Call,
     error::{ChainError, unreadable_log},
-    infra::Application,
+    event,
 };
 
 impl Application {
@@ -61,13 +62,8 @@ impl Application {
     /// The RPC does not answer.
     pub async fn key_releases(&self) -> Result<Vec<Recorded>, ChainError> {
         let Ok(contract) = self.release_log() else { return Ok(Vec::new()) };
-        let filter = Filter::new()
-            .address(contract)
-            .event_signature(Recorded::SIGNATURE_HASH)
-            .topic1(self.address.into_word());
-        let read = |log: &Log| {
-            Recorded::decode_log_data(log.data()).map_err(|error| unreadable_log(error.to_string()))
-        };
-        self.chain.all(&[filter]).await?.iter().map(read).collect()
+        let filter = event::filter::<Recorded>(contract).topic1(self.address.into_word());
+        let read = |log: &Log| Recorded::decode_log_data(log.data()).map_err(unreadable_log);
+        self.chain.scanner().all(&[filter]).await?.iter().map(read).collect()
     }
 }

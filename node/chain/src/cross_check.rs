@@ -10,7 +10,11 @@ use std::collections::BTreeSet;
 use alloy::rpc::types::{Filter, Log};
 use alloy_primitives::Address;
 
-use super::{cursor::BlockMark, error::ChainError, failover::PROBE_LIMIT, rpc::Rpc};
+use super::{
+    cursor::BlockMark,
+    error::ChainError,
+    rpc::{PROBE_LIMIT, Rpc},
+};
 
 /// Events that are remembered between two looks: a node that reads the chain from its beginning passes more, and has
 /// nothing at stake in them.
@@ -18,7 +22,7 @@ const MOST_TOLD: usize = 10_000;
 
 /// The part of the log that only one endpoint has told of.
 #[derive(Debug)]
-pub(crate) struct SecondLook {
+pub(crate) struct CrossCheck {
     /// The first block of it.
     from: u64,
     /// The events that it told, by block and place.
@@ -29,7 +33,7 @@ fn place(log: &Log) -> Option<(u64, u64)> {
     log.block_number.zip(log.log_index)
 }
 
-impl SecondLook {
+impl CrossCheck {
     /// Nothing below `from` is looked up.
     pub(crate) fn starting_at(from: u64) -> Self {
         Self { from, told: BTreeSet::new() }

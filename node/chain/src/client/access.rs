@@ -11,14 +11,12 @@ use serde::{Deserialize, Serialize};
 use sublet_contracts::Access::{self, AccessEvents};
 use sublet_market::Roles;
 
-use super::{client::Chain, deployment::Deployment, error::ChainError};
 use crate::{
-    error::unreadable_log,
+    client::Chain,
+    error::{ChainError, unreadable_log},
+    event,
     grant::{Grant, Holding},
 };
-
-/// Its name in `deployment.json`.
-const NAME: &str = "access";
 
 /// What has happened to the roles on a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,27 +37,23 @@ pub struct GrantLog {
     pub tx: B256,
 }
 
-impl Deployment {
-    pub(crate) fn access(&self) -> Result<Address, ChainError> {
-        self.companion(NAME)
-    }
-}
+/// Reads the companion `Access`. Its queries fail if the market has none, or the RPC does not answer.
+#[derive(Debug, Clone, Copy)]
+pub struct AccessClient<'a>(pub(super) &'a Chain);
 
-impl Chain {
+impl AccessClient<'_> {
     /// Whether this network has roles that are granted.
     #[must_use]
-    pub fn has_grants(&self) -> bool {
-        self.deployment().access().is_ok()
+    pub fn has_grants(self) -> bool {
+        self.0.deployment().access().is_ok()
     }
 
     /// The roles that an account has on a lease now, by itself or by its organisations. Never older than the newest head that
-    /// was seen: who was shut out is to stay out.
-    ///
-    /// # Errors
-    /// The network has no such contract, or the RPC does not answer.
-    pub async fn roles_of(&self, lease: B256, account: Address) -> Result<Roles, ChainError> {
-        let (rpc, access) = (self.rpc(), self.deployment().access()?);
-        let read = self.newest().head.number;
+    /// was seen: a revoked role must stay revoked.
+    pub async fn roles_of(self, lease: B256, account: Address) -> Result<Roles, ChainError> {
+        let rpc = self.0.rpc();
+        let access = self.0.deployment().access()?;
+        let read = self.0.newest().head.number;
         let head = rpc.block_number().await?;
         if head < read {
             return Err(ChainError::Behind { url: rpc.label().to_owned(), head, read });
@@ -70,93 +64,71 @@ impl Chain {
 
     /// What was granted on these leases and taken back, from the block `first` on, the oldest first, and the block up to
     /// which that was read: `last` at most.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
     pub async fn grant_logs(
-        &self,
+        self,
         leases: Vec<B256>,
         first: u64,
         last: u64,
     ) -> Result<(Vec<GrantLog>, u64), ChainError> {
-        let page = self.rpc().next_logs(&self.grants()?.topic1(leases), first, last).await?;
+        let page = self.0.rpc().next_logs(&self.grants()?.topic1(leases), first, last).await?;
         Ok((self.read_grants(page.logs).await?, *page.blocks.end()))
     }
 
     /// The grants on a lease, those that are over too: what each account was given last.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
-    pub async fn grants_on(&self, lease: B256) -> Result<Vec<GrantLog>, ChainError> {
+    pub async fn grants_on(self, lease: B256) -> Result<Vec<GrantLog>, ChainError> {
         let filter = self.grants()?.topic1(lease);
-        Ok(newest(self.read_grants(self.all(&[filter]).await?).await?))
+        Ok(newest(self.read_grants(self.0.scanner().all(&[filter]).await?).await?))
     }
 
     /// The same of all leases, for an account and its organisations.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
-    pub async fn grants_to(&self, account: Address) -> Result<Vec<GrantLog>, ChainError> {
-        let set = Access::MemberSet::SIGNATURE_HASH;
-        let joined = self.access_logs()?.event_signature(set).topic2(account.into_word());
+    pub async fn grants_to(self, account: Address) -> Result<Vec<GrantLog>, ChainError> {
+        let joined =
+            event::filter::<Access::MemberSet>(self.0.deployment().access()?).topic2(account.into_word());
         let mut whose = vec![account.into_word()];
         whose.extend(
             self.members(&[joined]).await?.into_iter().map(|(organisation, _)| organisation.into_word()),
         );
         let filter = self.grants()?.topic2(whose);
-        Ok(newest(self.read_grants(self.all(&[filter]).await?).await?))
+        Ok(newest(self.read_grants(self.0.scanner().all(&[filter]).await?).await?))
     }
 
     /// Who owns an organisation, zero for an account that is none; and its members.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
-    pub async fn organisation(&self, organisation: Address) -> Result<(Address, Vec<Address>), ChainError> {
+    pub async fn organisation(self, organisation: Address) -> Result<(Address, Vec<Address>), ChainError> {
         let call = Access::ownerOfCall { organisation };
-        let owner = self.rpc().view("Access.ownerOf", self.deployment().access()?, call).await?;
-        let set = Access::MemberSet::SIGNATURE_HASH;
-        let filter = self.access_logs()?.event_signature(set).topic1(organisation.into_word());
+        let owner = self.0.rpc().view("Access.ownerOf", self.0.deployment().access()?, call).await?;
+        let filter = event::filter::<Access::MemberSet>(self.0.deployment().access()?)
+            .topic1(organisation.into_word());
         let members = self.members(&[filter]).await?.into_iter().map(|(_, member)| member).collect();
         Ok((owner, members))
     }
 
-    /// Who decides on the members of a council, and how many of them must agree; nobody for another organisation.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
-    pub async fn council_signers(&self, council: Address) -> Result<(Vec<Address>, u8), ChainError> {
-        let (access, call) = (self.deployment().access()?, Access::signersOfCall { council });
-        let found = self.rpc().view("Access.signersOf", access, call).await?;
+    /// Who decides on the members of a multisig organisation, and how many of them must agree; nobody for another organisation.
+    pub async fn council_signers(self, council: Address) -> Result<(Vec<Address>, u8), ChainError> {
+        let access = self.0.deployment().access()?;
+        let call = Access::signersOfCall { council };
+        let found = self.0.rpc().view("Access.signersOf", access, call).await?;
         Ok((found.signers, found.needed))
     }
 
     /// The organisations that an account has made, with the transactions that made them, the oldest first.
-    ///
-    /// # Errors
-    /// As [`Chain::roles_of`].
-    pub async fn organisations_of(&self, owner: Address) -> Result<Vec<(Address, B256)>, ChainError> {
-        let made = Access::OrganisationCreated::SIGNATURE_HASH;
-        let filter = self.access_logs()?.event_signature(made).topic2(owner.into_word());
-        let logs = self.past(&[filter]).await?;
+    pub async fn organisations_of(self, owner: Address) -> Result<Vec<(Address, B256)>, ChainError> {
+        let filter = event::filter::<Access::OrganisationCreated>(self.0.deployment().access()?)
+            .topic2(owner.into_word());
+        let logs = self.0.scanner().past(&[filter]).await?;
         let read = |log: &Log| Some((Address::from_word(*log.topics().get(1)?), log.transaction_hash?));
         Ok(logs.iter().filter_map(read).collect())
     }
 
-    fn access_logs(&self) -> Result<Filter, ChainError> {
-        Ok(Filter::new().address(self.deployment().access()?))
-    }
-
-    fn grants(&self) -> Result<Filter, ChainError> {
+    fn grants(self) -> Result<Filter, ChainError> {
         let events = vec![Access::Granted::SIGNATURE_HASH, Access::Revoked::SIGNATURE_HASH];
-        Ok(self.access_logs()?.event_signature(events))
+        Ok(Filter::new().address(self.0.deployment().access()?).event_signature(events))
     }
 
     /// Organisation and member of those who are members now.
-    async fn members(&self, filters: &[Filter]) -> Result<BTreeSet<(Address, Address)>, ChainError> {
+    async fn members(self, filters: &[Filter]) -> Result<BTreeSet<(Address, Address)>, ChainError> {
         let mut members = BTreeSet::new();
-        for log in self.all(filters).await? {
-            let set = Access::MemberSet::decode_log(&log.inner)
-                .map_err(|error| unreadable_log(error.to_string()))?;
+        for log in self.0.scanner().all(filters).await? {
+            let set = Access::MemberSet::decode_log(&log.inner).map_err(unreadable_log)?;
             let key = (set.organisation, set.member);
             if set.isMember {
                 members.insert(key);
@@ -167,18 +139,16 @@ impl Chain {
         Ok(members)
     }
 
-    async fn read_grants(&self, logs: Vec<Log>) -> Result<Vec<GrantLog>, ChainError> {
+    async fn read_grants(self, logs: Vec<Log>) -> Result<Vec<GrantLog>, ChainError> {
         let mut grants = Vec::new();
         for log in logs {
-            let (lease, account, by, grant) = match AccessEvents::decode_log(&log.inner) {
-                Ok(event) => match event.data {
-                    AccessEvents::Granted(e) => (e.lease, e.account, e.by, Some(grant(&e))),
-                    AccessEvents::Revoked(e) => (e.lease, e.account, e.by, None),
-                    _ => continue,
-                },
-                Err(error) => return Err(unreadable_log(error.to_string())),
+            let event = AccessEvents::decode_log(&log.inner).map_err(unreadable_log)?;
+            let (lease, account, by, grant) = match event.data {
+                AccessEvents::Granted(e) => (e.lease, e.account, e.by, Some(grant(&e))),
+                AccessEvents::Revoked(e) => (e.lease, e.account, e.by, None),
+                _ => continue,
             };
-            let (block, tx, timestamp) = self.place(&log).await?;
+            let (block, tx, timestamp) = self.0.scanner().place(&log).await?;
             grants.push(GrantLog { lease, account, grant, by, block, timestamp, tx });
         }
         Ok(grants)
