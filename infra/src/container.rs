@@ -8,19 +8,19 @@ mod keys;
 pub mod model;
 mod ports;
 mod reference;
-
-use std::collections::{BTreeMap, BTreeSet};
+mod workload;
 
 pub use self::{
     demands::{Demands, is_on_every_machine, round_up},
     dialect::{bind_subpaths, translate},
     inline::{Container, Contents, Project},
-    ports::{Mapping, Ports, spans},
+    ports::{Mapping, MappingError, Ports, spans},
     reference::{DOCKER_HUB, Reference},
+    workload::{Workload, default_image, machine, template},
 };
 use crate::{
-    Budget, DocumentError, Group, Instances, Prefer, Restart, Template,
-    model::{MAX_NAME_BYTES, Machine},
+    DocumentError,
+    model::MAX_NAME_BYTES,
     volume::{self, MountError, Mounts},
 };
 
@@ -36,7 +36,6 @@ pub const ON_MACHINE: &str = "/var/lib/sublet/bundle";
 pub const VOLUMES_FOLDER: &str = "/mnt/volumes";
 /// The problem of a workload whose registry has refused a pull because of its rate limit.
 pub const PULL_LIMIT: &str = "the registry limits pulls by address, and the provider's tenants have used the limit up: `docker pull` the image here, and pass --send-images";
-const DEFAULT_PREPAID_SECONDS: u32 = 3600;
 /// A deployment keeps one of a machine's ports for its private network.
 const MAX_OPEN_PORTS: usize = sublet_market::limits::MAX_PORTS - 1;
 
@@ -239,32 +238,4 @@ pub fn compose_script(mounts: &Mounts, options: &str) -> String {
     format!(
         "{wait}[ ! -e started ] || exec {up} --pull missing\n{up} --build --remove-orphans {options}\ntouch started\n"
     )
-}
-
-/// A deployment of one machine that keeps its disk when it changes provider. Its price is still to be set.
-#[must_use]
-pub fn template(name: &str, machine: Machine, restart: Restart) -> Template {
-    let group = Group {
-        machine,
-        instances: Instances { min: 1, max: 1, start: 1 },
-        max_rate: 1,
-        lease_seconds: DEFAULT_PREPAID_SECONDS,
-        min_points: 0,
-        restart,
-        after: BTreeSet::new(),
-        spread: None,
-        prefer: Prefer::Cheapest,
-        scaling: None,
-        at_once: 1,
-        saving_percent: None,
-        migrates: true,
-    };
-    Template {
-        name: name.to_owned(),
-        description: String::new(),
-        groups: [(DOCKER.to_owned(), group)].into(),
-        budget: Budget::default(),
-        apart: Vec::new(),
-        outputs: BTreeMap::new(),
-    }
 }

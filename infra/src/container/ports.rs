@@ -15,6 +15,18 @@ const DHCP_PORT: u16 = 68;
 /// Far more than a machine can open. The search for free ports takes quadratic time.
 pub(super) const MAX_MAPPINGS: usize = 1_024;
 
+/// Why a text is no published port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum MappingError {
+    /// It names no range, and no single port either.
+    #[error("expected one port as 80, 8080:80, 9000/http, 3000/private or 53/udp")]
+    Port,
+    /// Its ranges do not fit each other.
+    #[error("expected ranges of equal length, as in 7000-7009:7000-7009/udp")]
+    Range,
+}
+
 /// A published port of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mapping {
@@ -36,36 +48,36 @@ impl Mapping {
     /// # Errors
     /// The forms that are accepted.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let parse = || {
-            let udp = text.strip_prefix("udp/").map(|ports| (ports, "udp"));
-            let (ports, is_udp, is_http) = match udp.or_else(|| text.rsplit_once('/')) {
-                None => (text, false, None),
-                Some((ports, "tcp")) => (ports, false, None),
-                Some((ports, "udp")) => (ports, true, None),
-                Some((ports, "http")) => (ports, false, Some(true)),
-                Some((ports, "private")) => (ports, false, Some(false)),
-                Some(_) => return None,
-            };
-            let port = |text: &str| text.parse().ok().filter(|port: &u16| *port > 0);
-            let mut parts = ports.rsplitn(3, ':');
-            let target = port(parts.next()?)?;
-            let published = parts
-                .next()
-                .filter(|part| !part.is_empty())
-                .map_or(Some(None), |part| port(part).map(Some))?;
-            let address = parts.next().map(|part| part.trim_matches(['[', ']']).parse()).transpose().ok()?;
-            Some(Self { address, published, target, is_udp, is_http })
+        Self::parse_one(text).ok_or_else(|| MappingError::Port.to_string())
+    }
+
+    fn parse_one(text: &str) -> Option<Self> {
+        let udp = text.strip_prefix("udp/").map(|ports| (ports, "udp"));
+        let (ports, is_udp, is_http) = match udp.or_else(|| text.rsplit_once('/')) {
+            None => (text, false, None),
+            Some((ports, "tcp")) => (ports, false, None),
+            Some((ports, "udp")) => (ports, true, None),
+            Some((ports, "http")) => (ports, false, Some(true)),
+            Some((ports, "private")) => (ports, false, Some(false)),
+            Some(_) => return None,
         };
-        parse()
-            .ok_or_else(|| "expected one port as 80, 8080:80, 9000/http, 3000/private or 53/udp".to_owned())
+        let port = |text: &str| text.parse().ok().filter(|port: &u16| *port > 0);
+        let mut parts = ports.rsplitn(3, ':');
+        let target = port(parts.next()?)?;
+        let published =
+            parts.next().filter(|part| !part.is_empty()).map_or(Some(None), |part| port(part).map(Some))?;
+        let address = parts.next().map(|part| part.trim_matches(['[', ']']).parse()).transpose().ok()?;
+        Some(Self { address, published, target, is_udp, is_http })
     }
 
     /// The same with ranges of equal length, such as `7000-7009:8000-8009/udp`.
     ///
     /// # Errors
     /// The forms that are accepted.
-    pub fn parse_range(text: &str) -> Result<Vec<Self>, String> {
-        let Some((head, tail)) = text.rsplit_once('-') else { return Self::parse(text).map(|one| vec![one]) };
+    pub fn parse_range(text: &str) -> Result<Vec<Self>, MappingError> {
+        let Some((head, tail)) = text.rsplit_once('-') else {
+            return Self::parse_one(text).map(|one| vec![one]).ok_or(MappingError::Port);
+        };
         let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
         let (last, rest) = tail.split_at(digits(tail));
         let lengths = || {
@@ -78,14 +90,13 @@ impl Mapping {
                 }
                 None => (head.to_owned(), None),
             };
-            let first = Self::parse(&format!("{head}{rest}")).ok()?;
+            let first = Self::parse_one(&format!("{head}{rest}"))?;
             let more = if rest.starts_with(':') { 0 } else { last.checked_sub(first.target)? };
             let fits = rest.starts_with(':')
                 || first.published.map(|it| it.checked_add(more)) == last_published.map(Some);
             (fits && usize::from(more) < MAX_MAPPINGS).then_some((first, more))
         };
-        let (first, more) =
-            lengths().ok_or("expected ranges of equal length, as in 7000-7009:7000-7009/udp")?;
+        let (first, more) = lengths().ok_or(MappingError::Range)?;
         let nth = |n| Self {
             published: first.published.map(|port| port.saturating_add(n)),
             target: first.target.saturating_add(n),
@@ -217,7 +228,7 @@ mod tests {
     fn a_range_is_one_mapping_for_each_of_its_ports() {
         let flags = |text| {
             let all = Mapping::parse_range(text)?;
-            Ok::<_, String>(
+            Ok::<_, MappingError>(
                 all.iter().map(|one| one.flag(one.published.unwrap_or(0))).collect::<Vec<_>>().join(" "),
             )
         };
@@ -225,7 +236,7 @@ mod tests {
         assert_eq!(flags("65534-65535").unwrap(), "0:65534/tcp 0:65535/tcp");
         assert_eq!(flags("8000-8005:80").unwrap(), "8000:80/tcp");
         for wrong in ["70-72:80-81", "70:80-81", "81-80", "1-60000", "-", "65535-65535:1-2", "1-2-3"] {
-            assert!(flags(wrong).unwrap_err().contains("equal length"), "{wrong}");
+            assert!(flags(wrong).unwrap_err().to_string().contains("equal length"), "{wrong}");
         }
         assert_eq!(
             spans([(81, false), (7, true), (80, false), (82, true), (443, false)]),

@@ -14,7 +14,7 @@ use super::{
     machine::{open_ports, read_machine},
     names::plain_name,
     providers,
-    values::Values,
+    values::{ValueError, Values},
     volumes, waits_for,
 };
 use crate::{
@@ -103,19 +103,17 @@ fn read_lease(values: &Values<'_>, node: &Node) -> Result<u32, DocumentError> {
 }
 
 /// In base units a second.
-fn read_price(text: &str, rate: Option<DollarRate>) -> Result<u64, String> {
-    let price = text.parse::<Price>().map_err(|error| error.to_string())?;
-    price.per_second(rate).ok_or_else(|| {
-        format!("{price} is in dollars, and no price feed converts it: give the price in tokens")
-    })
+fn read_price(text: &str, rate: Option<DollarRate>) -> Result<u64, ValueError> {
+    let price = text.parse::<Price>()?;
+    price.per_second(rate).ok_or(ValueError::NoPriceFeed(price))
 }
 
-fn read_restart(text: &str) -> Result<Restart, String> {
+fn read_restart(text: &str) -> Result<Restart, ValueError> {
     match text {
         "always" => Ok(Restart::Always),
         "on-failure" => Ok(Restart::OnFailure),
         "never" => Ok(Restart::Never),
-        _ => Err(format!("{text:?} is no way to restart; there are: always, on-failure, never")),
+        _ => Err(ValueError::Restart(text.to_owned())),
     }
 }
 

@@ -108,7 +108,9 @@ fn read_document(findings: &Findings, document: &Node, options: &ReadOptions) ->
     let head = head::read(findings, document, TYPES);
     let topology = head.topology?;
     let name = match (&options.name, head.name) {
-        (Some(name), _) => names::of_deployment(name).map_err(DocumentError::whole),
+        (Some(name), _) => {
+            names::of_deployment(name).map_err(|error| DocumentError::whole(error.to_string()))
+        }
         (None, Some(node)) => names::of_title(findings, node),
         (None, None) => options.file_stem.as_deref().and_then(names::of_file).ok_or_else(|| {
             DocumentError::whole("the deployment has no name: write metadata: { template_name: shop }")
@@ -176,7 +178,7 @@ fn read_groups(
     }
     let mut groups = BTreeMap::new();
     for (written, node) in all {
-        let name = findings.keep(names::of_group(written).map_err(|text| node.error(text)));
+        let name = findings.keep(names::of_group(written).map_err(|error| node.error(error.to_string())));
         let group = group::read(scope, (written, node), options, extras);
         if let Some((name, group)) = name.zip(group)
             && groups.insert(name.clone(), group).is_some()

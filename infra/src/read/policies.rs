@@ -9,7 +9,7 @@ use sublet_market::amount::parse_amount;
 use super::{
     fields::{Fields, items, named},
     names::plain_name,
-    values::Values,
+    values::{ValueError, Values},
 };
 use crate::{
     DocumentError,
@@ -195,12 +195,12 @@ fn all_groups(scope: &Scope<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-fn read_prefer(text: &str) -> Result<Prefer, String> {
+fn read_prefer(text: &str) -> Result<Prefer, ValueError> {
     match text {
         "cheapest" => Ok(Prefer::Cheapest),
         "points" => Ok(Prefer::Points),
         "nearest" => Ok(Prefer::Nearest),
-        _ => Err(format!("{text:?} is nothing to prefer; there are: cheapest, points, nearest")),
+        _ => Err(ValueError::Prefer(text.to_owned())),
     }
 }
 

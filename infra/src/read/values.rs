@@ -2,7 +2,10 @@
 
 use std::str::FromStr;
 
-use sublet_market::amount::{ParseError, parse_duration};
+use sublet_market::{
+    amount::{ParseError, parse_duration},
+    pricing::{Price, PriceError},
+};
 
 use super::fields::items;
 use crate::{DocumentError, expression::Scope, yaml::Node};
@@ -11,6 +14,19 @@ pub(crate) struct Values<'a> {
     pub(crate) scope: &'a Scope<'a>,
     /// The node template, as the document writes its name.
     pub(crate) own: &'a str,
+}
+
+/// Why a text is no value of its property.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ValueError {
+    #[error(transparent)]
+    Price(#[from] PriceError),
+    #[error("{0} is in dollars, and no price feed converts it: give the price in tokens")]
+    NoPriceFeed(Price),
+    #[error("{0:?} is no way to restart; there are: always, on-failure, never")]
+    Restart(String),
+    #[error("{0:?} is nothing to prefer; there are: cheapest, points, nearest")]
+    Prefer(String),
 }
 
 impl Values<'_> {

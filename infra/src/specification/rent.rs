@@ -22,6 +22,27 @@ pub struct RentTerms<'a> {
     pub ipfs_gateway: Option<&'a str>,
 }
 
+/// Why a specification cannot become a deployment.
+#[derive(Debug, thiserror::Error)]
+enum RentError {
+    #[error(
+        "{0} has key holders or encrypted artifacts, which only an application's own hosts can use: remove them, or leave out --by market"
+    )]
+    Confidential(String),
+    #[error("there are more than {MOST_GROUPS} groups, which is the most of a deployment")]
+    TooManyGroups,
+    #[error(
+        "two groups would be called {0}: names of deployments have {MAX_NAME_BYTES} of a-z and 0-9, so choose others"
+    )]
+    SameName(String),
+    #[error(
+        "the group {group} has {workers} workers, at most {MOST_INSTANCES} can be rented: write several smaller ones by `count`"
+    )]
+    TooManyWorkers { group: String, workers: u32 },
+    #[error("{0} is on IPFS: name a gateway, as in --ipfs-gateway https://ipfs.example.org")]
+    NoGateway(String),
+}
+
 impl Specification {
     /// A deployment with the same groups. Where there are several of one kind, each is a group of its own: `shard1`, `shard2`. The
     /// machines of a group are spread over providers, as a lot would spread them over hosts.
@@ -29,12 +50,13 @@ impl Specification {
     /// # Errors
     /// What does not fit a deployment, with the remedy.
     pub fn deployment(&self, terms: &RentTerms<'_>) -> Result<Template, String> {
+        self.template(terms).map_err(|error| error.to_string())
+    }
+
+    fn template(&self, terms: &RentTerms<'_>) -> Result<Template, RentError> {
         if let Some((name, _)) = self.tee_workers().into_iter().find(|(_, tee)| *tee != TeeWorker::default())
         {
-            return Err(format!(
-                "{name} has key holders or encrypted artifacts, which only an application's own hosts can use: remove them, or \
-                 leave out --by market"
-            ));
+            return Err(RentError::Confidential(name));
         }
         let mut groups = BTreeMap::new();
         for group in &self.groups {
@@ -43,14 +65,10 @@ impl Specification {
                 let number = if group.size.count == 1 { String::new() } else { instance.to_string() };
                 let name = short(&group.name, &number);
                 if groups.len() >= MOST_GROUPS {
-                    return Err(format!(
-                        "there are more than {MOST_GROUPS} groups, which is the most of a deployment"
-                    ));
+                    return Err(RentError::TooManyGroups);
                 }
                 if groups.insert(name.clone(), made.clone()).is_some() {
-                    return Err(format!(
-                        "two groups would be called {name}: names of deployments have {MAX_NAME_BYTES} of a-z and 0-9, so choose others"
-                    ));
+                    return Err(RentError::SameName(name));
                 }
             }
         }
@@ -65,20 +83,15 @@ impl Specification {
     }
 }
 
-fn rented(group: &WorkerGroup, terms: &RentTerms<'_>) -> Result<Group, String> {
+fn rented(group: &WorkerGroup, terms: &RentTerms<'_>) -> Result<Group, RentError> {
     let workers = group.size.workers;
     if workers > MOST_INSTANCES {
-        return Err(format!(
-            "the group {} has {workers} workers, at most {MOST_INSTANCES} can be rented: write several smaller ones by `count`",
-            group.name
-        ));
+        return Err(RentError::TooManyWorkers { group: group.name.clone(), workers });
     }
-    let image = group.artifact.image(terms.ipfs_gateway).ok_or_else(|| {
-        format!(
-            "{} is on IPFS: name a gateway, as in --ipfs-gateway https://ipfs.example.org",
-            group.artifact.uri
-        )
-    })?;
+    let image = group
+        .artifact
+        .image(terms.ipfs_gateway)
+        .ok_or_else(|| RentError::NoGateway(group.artifact.uri.clone()))?;
     let mut machine = group.machine.clone();
     machine.image = image;
     Ok(Group {

@@ -3,6 +3,8 @@
 use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sublet_infra::container::{INGRESS, Ports, Workload};
+use sublet_market::route::DOMAINS;
 
 use crate::{schema, types::PortLists};
 
@@ -36,6 +38,32 @@ pub struct WorkloadRequest {
     /// Whether an update may replace the machine, which deletes its disk.
     #[serde(default)]
     pub replace_machine: bool,
+}
+
+impl WorkloadRequest {
+    /// The request for a workload, still without its bundle. Its HTTP ports become public if an ingress is asked for: by the
+    /// machine's traits, by a domain or by `via`.
+    #[must_use]
+    pub fn new(
+        kind: WorkloadKind,
+        workload: &Workload,
+        ports: &Ports,
+        domains: Vec<WorkloadDomain>,
+        via: Option<B256>,
+    ) -> Self {
+        let traits = &workload.group.machine.traits;
+        let has_ingress =
+            traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty();
+        Self {
+            document: workload.to_yaml(),
+            kind,
+            ports: (&ports.open).into(),
+            http_ports: if has_ingress { ports.http.iter().copied().collect() } else { Vec::new() },
+            domains,
+            via,
+            ..Self::default()
+        }
+    }
 }
 
 /// A domain under which a port of a workload is served.

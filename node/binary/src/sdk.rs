@@ -7,7 +7,7 @@ use sublet_aws_settings::Sdk;
 use {
     sublet_adapter::{AdapterError, Owner},
     sublet_adapter_aws::Aws,
-    sublet_aws_settings::{Access, Account, AwsConfig, SpotNotices},
+    sublet_aws_settings::{Access, Account, AwsConfig, SdkError, SpotNotices},
     sublet_cloud_aws::OwnInstance,
 };
 #[cfg(feature = "kms")]
@@ -31,13 +31,13 @@ impl Sdk for LinkedSdk {
     }
 
     #[cfg(feature = "aws")]
-    async fn alarm_value(&self, access: &Access, alarm: &str) -> Result<Option<f64>, String> {
-        sublet_cloud_aws::alarm_value(access, alarm).await
+    async fn alarm_value(&self, access: &Access, alarm: &str) -> Result<Option<f64>, SdkError> {
+        sublet_cloud_aws::alarm_value(access, alarm).await.map_err(|error| SdkError::Failed(error.into()))
     }
 
     #[cfg(feature = "aws")]
-    fn spot_notices(&self, url: Option<&str>) -> Result<Box<dyn SpotNotices>, String> {
-        Ok(Box::new(OwnInstance::new(url).map_err(|error| error.to_string())?))
+    fn spot_notices(&self, url: Option<&str>) -> Result<Box<dyn SpotNotices>, SdkError> {
+        Ok(Box::new(OwnInstance::new(url).map_err(SdkError::Failed)?))
     }
 
     #[cfg(feature = "kms")]

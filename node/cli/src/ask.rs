@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use crate::{errors::Refused, output::note};
+use crate::{errors::refuse, output::note};
 
 /// Whether somebody can read a question and answer it.
 pub(crate) fn can_ask() -> bool {
@@ -11,7 +11,7 @@ pub(crate) fn can_ask() -> bool {
 
 /// Prints warnings, and asks somebody at a terminal whether to go on. Programs go on, as they did before there was a question.
 pub(crate) fn despite(warnings: &[String], yes: bool) -> anyhow::Result<()> {
-    warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
+    warnings.iter().for_each(|warning| note!("warning: {warning}"));
     confirm(yes || warnings.is_empty() || !can_ask())
 }
 
@@ -26,14 +26,19 @@ pub(crate) fn confirm(yes: bool) -> anyhow::Result<()> {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        return Err(Refused("stdin is not a terminal: pass --yes to skip confirmation".into()).into());
+        refuse!("stdin is not a terminal: pass --yes to skip confirmation");
     }
     eprint!("continue? [y/N] ");
     io::stderr().flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
-    if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
-        return Ok(());
-    }
-    Err(Refused("not confirmed: nothing was done".into()).into())
+    require_yes(&answer)
+}
+
+pub(crate) fn is_yes(answer: &str) -> bool {
+    matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
+}
+
+pub(crate) fn require_yes(answer: &str) -> anyhow::Result<()> {
+    if is_yes(answer) { Ok(()) } else { refuse!("not confirmed: nothing was done") }
 }

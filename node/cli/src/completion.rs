@@ -14,7 +14,7 @@ use sublet_market::manifest::check_host_name;
 
 use crate::{
     context::{Context, optional},
-    output::Output,
+    output::{Output, ignore_closed_pipe},
 };
 
 /// Runs first in the completion function.
@@ -55,10 +55,7 @@ impl Completions {
             Shell::Fish => format!("{script}{FISH}"),
             _ => script.to_string(),
         };
-        match io::stdout().write_all(script.as_bytes()) {
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
-            _ => Ok(()),
-        }
+        Ok(ignore_closed_pipe(io::stdout().write_all(script.as_bytes()))?)
     }
 }
 

@@ -5,6 +5,14 @@
 #[error("{0}")]
 pub(crate) struct Refused(pub(crate) String);
 
+/// Returns a [`Refused`] with a formatted text, as `bail!` returns a failure.
+macro_rules! refuse {
+    ($($text:tt)+) => {
+        return Err($crate::errors::Refused(format!($($text)+)).into())
+    };
+}
+pub(crate) use refuse;
+
 /// Something is not well, and the output has said what: as [`Refused`], without a second document for programs.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]

@@ -17,5 +17,5 @@ pub(crate) fn refusal(file: &Path, errors: &[DocumentError]) -> anyhow::Error {
 }
 
 pub(crate) fn warn(file: &Path, warnings: &[DocumentError]) {
-    warnings.iter().for_each(|warning| note(format!("warning: {}", line(file, warning))));
+    warnings.iter().for_each(|warning| note!("warning: {}", line(file, warning)));
 }

@@ -4,10 +4,13 @@
 //! another id, which a spiteful buyer would choose as a name: where both fit, nobody is chosen.
 
 use alloy_primitives::{B256, hex};
-use sublet_api::types::{BidInfo, LeaseInfo, Role};
+use sublet_api::types::{LeaseInfo, Role};
 use sublet_base::ssh_config::DOMAIN;
 
-use crate::errors::Refused;
+use crate::{
+    errors::{Refused, refuse},
+    output::Room,
+};
 
 /// Fewer digits are a typing error more often than not.
 const LEAST_DIGITS: usize = 4;
@@ -58,7 +61,13 @@ pub(crate) fn pick(text: &str, choices: &[Choice<'_>]) -> Result<Option<usize>, 
     let shown = shortened(&all);
     let more = if shown.len() > NAMED { ", …" } else { "" };
     let named = shown.iter().take(NAMED).map(|id| format!("0x{id}")).collect::<Vec<_>>().join(", ");
-    Err(Refused(format!("'{text}' has {} matches: {named}{more}; give more digits", all.len())))
+    refuse!("'{text}' has {} matches: {named}{more}; give more digits", all.len())
+}
+
+/// [`pick`] among things that have an id and no name.
+pub(crate) fn find<T>(text: &str, all: Vec<T>, id: impl Fn(&T) -> B256) -> Result<Option<T>, Refused> {
+    let choices: Vec<Choice<'_>> = all.iter().map(|one| (hex::encode(id(one)), None)).collect();
+    Ok(pick(text, &choices)?.and_then(|found| all.into_iter().nth(found)))
 }
 
 /// The choices among leases. Only a machine that runs has its name; of the two leases that one of ours has while it moves, that in
@@ -87,11 +96,6 @@ pub(crate) fn was_called(lease: &LeaseInfo, text: &str) -> bool {
     lease.role == Role::Buyer && lease.ended.is_some() && lease.name.as_deref() == Some(bare(text))
 }
 
-/// The choices among bids, which have no names.
-pub(crate) fn of_bids(bids: &[BidInfo]) -> Vec<Choice<'static>> {
-    bids.iter().map(|bid| (hex::encode(bid.id), None)).collect()
-}
-
 /// The first digits of each id, as many as tell all of them apart.
 pub(crate) fn shortened(ids: &[String]) -> Vec<String> {
     let mut sorted: Vec<&String> = ids.iter().collect();
@@ -103,12 +107,15 @@ pub(crate) fn shortened(ids: &[String]) -> Vec<String> {
     ids.iter().map(|id| id.get(..digits).unwrap_or(id).to_owned()).collect()
 }
 
-/// Ids as a list shows them: whole where there is room.
-pub(crate) fn listed(ids: impl Iterator<Item = B256>, whole: bool) -> Vec<String> {
-    if whole {
-        return ids.map(|id| id.to_string()).collect();
-    }
-    shortened(&ids.map(hex::encode).collect::<Vec<_>>())
+/// Returns how a list of these ids shows each of them: whole where there is room.
+pub(crate) fn listed(ids: impl Iterator<Item = B256>, room: Room) -> impl Fn(B256) -> String {
+    let digits = shortened(&ids.map(hex::encode).collect::<Vec<_>>()).first().map_or(0, String::len);
+    move |id| if room.is_wide() { id.to_string() } else { format!("{:.digits$}", hex::encode(id)) }
+}
+
+/// What a hint calls a confirmed lease: its machine's name, or the first digits of its id.
+pub(crate) fn called(id: B256, name: Option<&str>) -> String {
+    name.map_or_else(|| format!("0x{:.SHOWN_DIGITS$}", hex::encode(id)), str::to_owned)
 }
 
 #[cfg(test)]
@@ -119,14 +126,14 @@ mod tests {
     const BEN: &str = "9eadc9c4ffffffff";
     const CLEO: &str = "abcd000011112222";
 
-    fn meant(text: &str) -> Result<Option<usize>, String> {
+    fn meant(text: &str) -> Result<Option<usize>, Refused> {
         let all = [
             (ADA.into(), Some("web1")),
             (BEN.into(), Some("beef")),
             (CLEO.into(), None),
             ("beef00".into(), None),
         ];
-        pick(text, &all).map_err(|error| error.to_string())
+        pick(text, &all)
     }
 
     #[test]
@@ -142,15 +149,15 @@ mod tests {
             ("0xbeef", Some(3)),
             ("nobody", None),
         ] {
-            assert_eq!(meant(text), Ok(found), "{text}");
+            assert_eq!(meant(text).unwrap(), found, "{text}");
         }
-        let said = meant("9ead").unwrap_err();
+        let said = meant("9ead").unwrap_err().to_string();
         assert!(said.contains("0x9eadc9c4d, 0x9eadc9c4f") && said.contains("more digits"), "{said}");
     }
 
     #[test]
     fn a_machine_that_is_called_like_another_lease_is_not_taken_for_it() {
-        let said = meant("beef").unwrap_err();
+        let said = meant("beef").unwrap_err().to_string();
         assert!(said.contains("has 2 matches"), "{said}");
     }
 

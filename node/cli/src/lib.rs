@@ -18,6 +18,7 @@ mod context;
 pub mod devnet;
 mod errors;
 mod examples;
+mod explicit;
 mod findings;
 mod formats;
 mod help;
@@ -29,6 +30,8 @@ mod pasted;
 mod program;
 #[cfg(test)]
 mod reference;
+mod signals;
+mod table;
 mod target;
 mod terminal;
 mod values;

@@ -4,19 +4,18 @@
 
 use std::{
     ffi::OsString,
-    fmt::Display,
+    fmt::{Debug, Display},
     io::{self, ErrorKind, Write as _},
     process::ExitCode,
 };
 
 use anyhow::Context as _;
 use clap::ValueEnum;
-use comfy_table::{Table, presets::NOTHING};
 use serde::Serialize;
 use serde_json::Value;
 use sublet_api::client::ClientError;
 use sublet_market::{
-    amount::{format_hourly, format_monthly},
+    amount::{format_about, format_hourly, format_monthly},
     text::is_deceptive,
 };
 
@@ -38,17 +37,22 @@ pub enum Output {
 
 impl Output {
     /// Prints `data` as JSON, or what `text` makes of it. A reader that has gone away is no error.
-    pub(crate) fn print<T: Serialize>(self, data: &T, text: impl FnOnce(&T) -> String) -> anyhow::Result<()> {
-        match self.write(data, text) {
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            done => done.context("cannot write to stdout"),
-        }
+    pub(crate) fn print<'a, T: Serialize, D: Display>(
+        self,
+        data: &'a T,
+        text: impl FnOnce(&'a T) -> D,
+    ) -> anyhow::Result<()> {
+        ignore_closed_pipe(self.write(data, text)).context("cannot write to stdout")
     }
 
     /// Prints like [`Output::print`], for commands that end when their reader does.
-    pub(crate) fn write<T: Serialize>(self, data: &T, text: impl FnOnce(&T) -> String) -> io::Result<()> {
+    pub(crate) fn write<'a, T: Serialize, D: Display>(
+        self,
+        data: &'a T,
+        text: impl FnOnce(&'a T) -> D,
+    ) -> io::Result<()> {
         let text = match self {
-            Self::Text => shown(&text(data)),
+            Self::Text => shown(&text(data).to_string()),
             Self::Json => escaped(&serde_json::to_string_pretty(data)?),
             Self::Jsonl => match serde_json::to_value(data)? {
                 Value::Array(entries) if entries.is_empty() => return Ok(()),
@@ -75,6 +79,11 @@ impl Output {
             let _ = self.write(&serde_json::json!({ "error": text, "code": code(error) }), |_| String::new());
         }
     }
+}
+
+/// A reader that has gone away has seen enough, so that is no error.
+pub(crate) fn ignore_closed_pipe(written: io::Result<()>) -> io::Result<()> {
+    written.or_else(|error| if error.kind() == ErrorKind::BrokenPipe { Ok(()) } else { Err(error) })
 }
 
 /// Says what is wrong with the arguments, as clap does, and in JSON as well where `arguments` ask for that; or prints the
@@ -110,6 +119,14 @@ fn format_of(arguments: &[OsString]) -> Option<&str> {
     };
     after.map(|(_, format)| format).or_else(within)
 }
+
+/// [`note()`] with a format string.
+macro_rules! note_formatted {
+    ($($line:tt)+) => {
+        $crate::output::note(format_args!($($line)+))
+    };
+}
+pub(crate) use note_formatted as note;
 
 /// A line on stderr for whoever watches; nobody has to.
 pub(crate) fn note(line: impl Display) {
@@ -180,20 +197,6 @@ pub(crate) fn code(error: &anyhow::Error) -> &str {
     error_code::of(error)
 }
 
-/// A table without lines: one row a record.
-pub(crate) fn table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
-    let mut table = Table::new();
-    table.load_style(NOTHING).set_header(headers.iter().map(|h| h.to_uppercase()));
-    for row in rows {
-        table.add_row(row);
-    }
-    let lines: Vec<_> = table.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
-    lines.join("\n")
-}
-
-/// A column of a list: its heading, and how soon it is left out where there is no room for all; 0 stays.
-pub(crate) type Column = (&'static str, u8);
-
 /// How much room a list has on the terminal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Room(Option<usize>);
@@ -221,46 +224,15 @@ impl Room {
     pub(crate) fn is_wide(self) -> bool {
         self.0.is_none()
     }
-}
 
-/// As [`fitted`], without the columns that are empty in every row.
-pub(crate) fn fitted_sparse(room: Room, columns: &[Column], rows: Vec<Vec<String>>) -> String {
-    fn used<T>(cells: impl IntoIterator<Item = T>, is_used: &[bool]) -> Vec<T> {
-        cells.into_iter().zip(is_used).filter_map(|(cell, is_used)| is_used.then_some(cell)).collect()
+    /// How many characters a line may have; `None` for any number.
+    pub(crate) fn columns(self) -> Option<usize> {
+        self.0
     }
-    let is_used = |at: usize| rows.iter().any(|row| row.get(at).is_some_and(|cell| !cell.is_empty()));
-    let is_used: Vec<bool> = (0..columns.len()).map(is_used).collect();
-    let rows = rows.into_iter().map(|row| used(row, &is_used)).collect();
-    fitted(room, &used(columns.iter().copied(), &is_used), rows)
-}
 
-/// A table that is as wide as there is room, with the columns that matter most. What is still too long is cut.
-pub(crate) fn fitted(room: Room, columns: &[Column], mut rows: Vec<Vec<String>>) -> String {
-    let mut columns = columns.to_vec();
-    loop {
-        let headers: Vec<&str> = columns.iter().map(|(heading, _)| *heading).collect();
-        let text = table(&headers, rows.iter().cloned());
-        let Some(most) = room.0 else { return text };
-        if text.lines().all(|line| line.chars().count() <= most) {
-            return text;
-        }
-        let last =
-            columns.iter().enumerate().filter(|(_, column)| column.1 > 0).max_by_key(|(_, column)| column.1);
-        let Some((at, _)) = last else {
-            let cut = |line: &str| match line.char_indices().nth(most.saturating_sub(1)) {
-                Some((end, _)) if line.chars().count() > most => {
-                    format!("{}…", line.get(..end).unwrap_or(line))
-                }
-                _ => line.to_owned(),
-            };
-            return text.lines().map(cut).collect::<Vec<_>>().join("\n");
-        };
-        columns.remove(at);
-        for row in &mut rows {
-            if at < row.len() {
-                row.remove(at);
-            }
-        }
+    /// A long hexadecimal value: whole in a wide list, and otherwise [`short`].
+    pub(crate) fn hex(self, value: impl ToString) -> String {
+        if self.is_wide() { value.to_string() } else { short(&value) }
     }
 }
 
@@ -274,16 +246,24 @@ pub(crate) fn price(rate: u64) -> String {
     format!("{}, {}", format_hourly(rate), format_monthly(rate))
 }
 
+/// What so many machines cost in a day at a rate, roughly.
+pub(crate) fn daily(rate: u64, machines: u32) -> String {
+    format_about(u128::from(rate) * u128::from(machines) * 86_400)
+}
+
 /// The [`price`] of a bid or lease. A reserved one has a nominal rate, which says nothing.
 pub(crate) fn price_paid(rate: u64, is_reserved: bool) -> String {
     if is_reserved { format!("{} (reserved)", format_hourly(0)) } else { price(rate) }
 }
 
-/// Two columns: names and values.
-pub(crate) fn facts(rows: &[(&str, String)]) -> String {
-    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    let lines: Vec<_> = rows.iter().map(|(name, value)| format!("{name:width$}  {value}")).collect();
-    lines.join("\n")
+/// The name of a state, which is its variant's in lower case.
+pub(crate) fn lower_case(state: impl Debug) -> String {
+    format!("{state:?}").to_lowercase()
+}
+
+/// A value that may be missing, as a cell of a table.
+pub(crate) fn or_empty(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
 }
 
 /// The first and last digits of a long hexadecimal value.

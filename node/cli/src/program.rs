@@ -143,11 +143,11 @@ enum Command {
     #[command(subcommand)]
     Snapshot(power::Snapshots),
     /// Configure ssh, scp, rsync and Ansible for the machines that you rent.
-    SshConfig(ssh_config::SshConfig),
+    SshConfig,
     /// Build, import and manage the images that this host's machines boot.
     Image(image::ImageCommand),
     /// Diagnose problems of this node, with a remedy for each.
-    Doctor(doctor::Doctor),
+    Doctor,
     /// Send a test alert to the targets under `[notify]` in node.toml.
     Notify,
     /// Show an account's reputation points.
@@ -278,9 +278,9 @@ impl Cli {
                 Command::Events(command) => command.run(&context).await,
                 Command::Token(command) => command.run(&context).await,
                 Command::Snapshot(command) => command.run(&context).await,
-                Command::SshConfig(command) => command.run(&context).await,
+                Command::SshConfig => ssh_config::run(&context).await,
                 Command::Image(command) => command.run(&context).await,
-                Command::Doctor(command) => command.run(&context).await,
+                Command::Doctor => doctor::run(&context).await,
                 Command::Notify => notify::test(&context).await,
                 Command::Points(command) => command.run(&context).await,
                 Command::Faucet(command) => command.run(&context).await,

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use alloy_primitives::{B256, hex};
+use alloy_primitives::B256;
 use sublet_api::{
     client::ApiClient,
     extras::FullLease,
-    types::{BidsWanted, GrantInfo, LeaseInfo, LeasesWanted},
+    types::{BidsWanted, LeaseInfo, LeasesWanted},
 };
 
 use crate::{
     context::{Context, is_down},
-    errors::Refused,
+    errors::{Refused, refuse},
     ids,
     offline::{Sender, StoredLeases, unlock::PassphraseArgs},
 };
@@ -46,17 +46,15 @@ impl Leases {
     pub(crate) async fn open(context: &Context) -> anyhow::Result<Self> {
         let down = match context.running().await {
             Ok(client) => return Ok(Self::Node(client)),
-            Err(error) if is_down(&error) && context.home.store().exists() => error,
-            Err(error) if is_down(&error) => {
-                // A home that was never on a chain has no leases there either.
-                return StoredLeases::from_chain(context)
-                    .await
-                    .map(|stored| Self::Stored(Box::new(stored)))
-                    .or(Err(error.into()));
-            }
+            Err(error) if is_down(&error) => error,
             Err(error) => return Err(error.into()),
         };
-        Ok(Self::Stored(Box::new(StoredLeases::open(context).await?.ok_or(down)?)))
+        let stored = match context.home.store().exists() {
+            true => StoredLeases::open(context).await?,
+            // A home that was never on a chain has no leases there either.
+            false => StoredLeases::from_chain(context).await.ok(),
+        };
+        Ok(Self::Stored(Box::new(stored.ok_or(down)?)))
     }
 
     /// All leases, newest first.
@@ -102,10 +100,7 @@ impl Leases {
         {
             return Ok(FullLease { base, extras });
         }
-        Err(Refused(format!(
-            "no lease begins with '{text}', and no machine has this name: see `sublet lease list`"
-        ))
-        .into())
+        refuse!("no lease begins with '{text}', and no machine has this name: see `sublet lease list`")
     }
 
     /// One lease.
@@ -124,20 +119,16 @@ impl Leases {
 /// The lease of another account that begins with these digits, and on which this one has a role.
 async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A market may have no contract for grants.
-    let grants: Vec<GrantInfo> = client.grants().await.unwrap_or_default();
-    let leases: Vec<B256> =
-        grants.iter().map(|grant| grant.lease).collect::<BTreeSet<_>>().into_iter().collect();
-    let choices: Vec<ids::Choice<'_>> = leases.iter().map(|id| (hex::encode(id), None)).collect();
-    Ok(ids::pick(text, &choices)?.and_then(|found| leases.get(found).copied()))
+    let grants = client.grants().await.unwrap_or_default();
+    let leases: BTreeSet<B256> = grants.iter().map(|grant| grant.lease).collect();
+    Ok(ids::find(text, Vec::from_iter(leases), |id| *id)?)
 }
 
 /// The bid that begins with these digits.
 async fn bid_of(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A node that waits for its chain lists no bids.
     let Ok(bids) = client.bids(&BidsWanted::default()).await else { return Ok(None) };
-    let bids: Vec<_> = bids.into_iter().map(|bid| bid.base).collect();
-    let found = ids::pick(text, &ids::of_bids(&bids))?;
-    Ok(found.and_then(|found| bids.get(found)).map(|bid| bid.id))
+    Ok(ids::find(text, bids, |bid| bid.id)?.map(|bid| bid.id))
 }
 
 impl Context {

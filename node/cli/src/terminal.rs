@@ -19,12 +19,15 @@ const END: u8 = 0x1d;
 /// Once there is nothing more to say, the other side is heard until it is silent for so long.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 const BUFFER_BYTES: usize = 4096;
+/// How much of stdin is read at a time, and how many such chunks may wait.
+const CHUNK_BYTES: usize = 64 * 1_024;
+const CHUNKS: usize = 4;
 
 /// Copies what is typed to `other`, and what that says to stdout, until either ends or Ctrl-] is typed.
 pub(crate) async fn connect(other: impl AsyncRead + AsyncWrite) -> io::Result<()> {
     let _raw = Raw::enter();
     let (mut from, mut to) = tokio::io::split(other);
-    let (mut keys, mut stdout) = (Some(typed()), tokio::io::stdout());
+    let (mut keys, mut stdout) = (Some(stdin()), tokio::io::stdout());
     let mut heard = [0; BUFFER_BYTES];
     loop {
         let patience = if keys.is_some() { Duration::MAX } else { LAST_WORDS };
@@ -59,10 +62,10 @@ pub(crate) async fn connect(other: impl AsyncRead + AsyncWrite) -> io::Result<()
 
 /// What is typed, or comes in otherwise on stdin. Read by a thread of its own, which nobody waits for: a read from a terminal cannot be taken
 /// back.
-pub(crate) fn typed() -> mpsc::Receiver<Vec<u8>> {
-    let (sender, receiver) = mpsc::channel(16);
+pub(crate) fn stdin() -> mpsc::Receiver<Vec<u8>> {
+    let (sender, receiver) = mpsc::channel(CHUNKS);
     thread::spawn(move || {
-        let mut buffer = [0; BUFFER_BYTES];
+        let mut buffer = vec![0; CHUNK_BYTES];
         while let Ok(count @ 1..) = io::stdin().read(&mut buffer) {
             if sender.blocking_send(buffer[..count].to_vec()).is_err() {
                 return;

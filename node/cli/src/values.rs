@@ -1,15 +1,22 @@
 //! Values on the command line: amounts, prices, sizes, durations, ids.
 
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    ops::Deref,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
 
 use alloy_primitives::{Address, B256};
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use sublet_base::{login_keys, phase::OnFailure, text_file};
 use sublet_market::{
     Given, Resources, Token, TraitError, Traits,
-    amount::{format_mib, parse_amount, parse_duration, parse_gib, parse_mib, parse_rate},
+    amount::{format_mib, parse_amount, parse_mib},
     given,
     limits::SSH_PORT,
     manifest::check_image,
@@ -18,12 +25,14 @@ use sublet_market::{
 
 use crate::{formats::node_key, output::Room};
 
+pub(crate) use sublet_market::amount::{parse_duration as duration, parse_gib as disk, parse_rate as rate};
+
 pub(crate) use crate::formats::{describe, is_storage, time};
 
 /// An amount: `2.5 CTK`, or `2.5` for short.
-pub(crate) fn amount(text: &str) -> Result<u128, String> {
+pub(crate) fn amount(text: &str) -> anyhow::Result<u128> {
     let text = if is_bare(text) { format!("{} {}", text.trim(), Token::adopted()) } else { text.to_owned() };
-    parse_amount(&text).map_err(|e| e.to_string())
+    Ok(parse_amount(&text)?)
 }
 
 /// Whether an amount leaves out the token's symbol.
@@ -32,25 +41,17 @@ fn is_bare(text: &str) -> bool {
 }
 
 /// An amount that is more than nothing.
-pub(crate) fn some_amount(text: &str) -> Result<u128, String> {
-    match amount(text)? {
-        0 => Err("must be more than 0, for example 2.5".into()),
-        amount => Ok(amount),
-    }
-}
-
-/// A price: `0.0025 CTK/s`, `9 CTK/h`, or `9/h` for short.
-pub(crate) fn rate(text: &str) -> Result<u64, String> {
-    parse_rate(text).map_err(|e| e.to_string())
+pub(crate) fn some_amount(text: &str) -> anyhow::Result<u128> {
+    Some(amount(text)?).filter(|amount| *amount > 0).context("must be more than 0, for example 2.5")
 }
 
 /// How long a lease may be: the contract's bounds.
-pub(crate) fn lease_duration(text: &str) -> Result<u32, String> {
+pub(crate) fn lease_duration(text: &str) -> anyhow::Result<u32> {
     duration_within(text, given::LEASE)
 }
 
 /// More time for a lease.
-pub(crate) fn top_up(text: &str) -> Result<u32, String> {
+pub(crate) fn top_up(text: &str) -> anyhow::Result<u32> {
     duration_within(text, given::TOP_UP)
 }
 
@@ -74,48 +75,48 @@ impl MinBond {
 }
 
 /// An amount, `0.5 CTK`, or a duration, `10m`. A bare number is an amount.
-pub(crate) fn min_bond(text: &str) -> Result<MinBond, String> {
+pub(crate) fn min_bond(text: &str) -> anyhow::Result<MinBond> {
     match amount(text) {
         Ok(amount) => Ok(MinBond::Amount(amount)),
         Err(_) if duration(text).is_ok() => bond(text)
             .map(MinBond::Seconds)
-            .map_err(|error| format!("{error}; or give an amount, for example 2 {}", Token::adopted())),
-        Err(error) => Err(format!("{error}; or give a duration, for example 10m")),
+            .map_err(|error| anyhow!("{error}; or give an amount, for example 2 {}", Token::adopted())),
+        Err(error) => bail!("{error}; or give a duration, for example 10m"),
     }
 }
 
 /// A bond in time of the rate: the contract's bound.
-pub(crate) fn bond(text: &str) -> Result<u32, String> {
+pub(crate) fn bond(text: &str) -> anyhow::Result<u32> {
     duration_within(text, given::BOND)
 }
 
 /// From settlement to the running machine: the contract's bound.
-pub(crate) fn activate_within(text: &str) -> Result<u32, String> {
+pub(crate) fn activate_within(text: &str) -> anyhow::Result<u32> {
     duration_within(text, given::ACTIVATION)
 }
 
 /// How long a bid may stand: peers ignore longer ones.
-pub(crate) fn bid_life(text: &str) -> Result<u32, String> {
+pub(crate) fn bid_life(text: &str) -> anyhow::Result<u32> {
     duration_within(text, given::BID_LIFE)
 }
 
 /// How many units.
-pub(crate) fn units(text: &str) -> Result<u32, String> {
+pub(crate) fn units(text: &str) -> anyhow::Result<u32> {
     count_within(text, given::UNITS)
 }
 
-fn vcpus(text: &str) -> Result<u32, String> {
+fn vcpus(text: &str) -> anyhow::Result<u32> {
     count_within(text, given::VCPUS)
 }
 
 /// One `key=value` fact.
-pub(crate) fn one_trait(text: &str) -> Result<String, String> {
-    Traits::new([text]).map(|_| text.to_owned()).map_err(|e| e.to_string())
+pub(crate) fn one_trait(text: &str) -> anyhow::Result<String> {
+    Ok(Traits::new([text]).map(|_| text.to_owned())?)
 }
 
 /// A part of 100 as the API takes it: 99.5 is 9950.
-pub(crate) fn percent(text: &str) -> Result<u16, String> {
-    text.trim_end_matches('%').parse::<Percent>().map(|percent| percent.0).map_err(|error| error.to_string())
+pub(crate) fn percent(text: &str) -> anyhow::Result<u16> {
+    Ok(text.trim_end_matches('%').parse::<Percent>()?.0)
 }
 
 /// Traits, with the one that names terms of service.
@@ -124,14 +125,10 @@ pub(crate) fn with_uptime(traits: Vec<String>, uptime: Option<SlaTerms>) -> Resu
 }
 
 /// A SHA-256, with or without `sha256:` before it.
-pub(crate) fn sha256(text: &str) -> Result<String, String> {
+pub(crate) fn sha256(text: &str) -> anyhow::Result<String> {
     let digits = text.strip_prefix("sha256:").unwrap_or(text);
     let valid = digits.len() == 64 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-    if valid {
-        Ok(digits.to_ascii_lowercase())
-    } else {
-        Err("a SHA-256 has 64 hexadecimal digits".to_owned())
-    }
+    valid.then(|| digits.to_ascii_lowercase()).context("a SHA-256 has 64 hexadecimal digits")
 }
 
 /// A port that a machine is to open.
@@ -142,8 +139,8 @@ pub(crate) struct OpenPort {
 }
 
 /// A TCP port, `80`, or a UDP port, `53/udp`.
-pub(crate) fn port(text: &str) -> Result<OpenPort, String> {
-    sublet_market::given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp })
+pub(crate) fn port(text: &str) -> anyhow::Result<OpenPort> {
+    given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp }).map_err(anyhow::Error::msg)
 }
 
 /// The ports in `udp/PORTS` or `PORTS/udp`.
@@ -152,8 +149,8 @@ pub(crate) fn udp_ports(text: &str) -> Option<&str> {
 }
 
 /// The name of an image.
-pub(crate) fn image(text: &str) -> Result<String, String> {
-    check_image(text).map(|()| text.to_owned()).map_err(|e| e.to_string())
+pub(crate) fn image(text: &str) -> anyhow::Result<String> {
+    Ok(check_image(text).map(|()| text.to_owned())?)
 }
 
 /// Ports as a manifest names them, those of TCP and those of UDP: ascending, each once, without that of ssh, which is
@@ -182,93 +179,112 @@ pub(crate) fn size(unit: &Resources, room: Room) -> String {
     format!("{} vCPU {}{gpus}", unit.vcpus, format_mib(unit.memory_mib))
 }
 
-/// The series of an offer, as the lists show it.
-pub(crate) fn series(text: &str) -> Result<String, String> {
-    let digits = text.trim_start_matches("0x");
-    match u64::from_str_radix(digits, 16) {
-        Ok(_) => Ok(digits.to_owned()),
-        Err(_) => Err("a series is up to 16 hexadecimal digits, as `sublet offer list` shows it".into()),
-    }
+/// The images that an offer with these traits boots.
+pub(crate) fn images(traits: &Traits) -> Vec<&str> {
+    traits.iter().filter_map(|one| one.strip_prefix("image=")).collect()
 }
 
-/// A duration in seconds: `90s`, `2h`.
-pub(crate) fn duration(text: &str) -> Result<u32, String> {
-    parse_duration(text).map_err(|e| e.to_string())
+/// The series of an offer, as the lists show it.
+pub(crate) fn series(text: &str) -> anyhow::Result<String> {
+    let digits = text.trim_start_matches("0x");
+    let series = u64::from_str_radix(digits, 16).ok().map(|_| digits.to_owned());
+    series.context("a series is up to 16 hexadecimal digits, as `sublet offer list` shows it")
 }
 
 /// How long an API token is valid. It has the units of `node.toml`, except `M`, which would be months.
-pub(crate) fn lifetime(text: &str) -> Result<Duration, String> {
-    if text.split(|c: char| !c.is_ascii_alphabetic()).any(|unit| unit == "M") {
-        return Err("the unit is ambiguous, as it may mean minutes or months; say min or month".into());
-    }
-    humantime::parse_duration(text).map_err(|error| format!("{error}; give a duration such as 30d"))
+pub(crate) fn lifetime(text: &str) -> anyhow::Result<Duration> {
+    let is_ambiguous = text.split(|c: char| !c.is_ascii_alphabetic()).any(|unit| unit == "M");
+    ensure!(!is_ambiguous, "the unit is ambiguous, as it may mean minutes or months; say min or month");
+    humantime::parse_duration(text).map_err(|error| anyhow!("{error}; give a duration such as 30d"))
 }
 
 /// A duration in seconds (`90s`, `2h`) that lies within bounds; the error names them.
-fn duration_within(text: &str, given: Given) -> Result<u32, String> {
-    let seconds = duration(text)?;
-    given.check(seconds).map(|()| seconds).map_err(|e| e.to_string())
+fn duration_within(text: &str, given: Given) -> anyhow::Result<u32> {
+    within(duration(text)?, given)
 }
 
-fn count_within(text: &str, given: Given) -> Result<u32, String> {
-    let count: u32 = text.parse().map_err(|_| "it is not a whole number of 32 bits; for example 1")?;
-    given.check(count).map(|()| count).map_err(|e| e.to_string())
+fn count_within(text: &str, given: Given) -> anyhow::Result<u32> {
+    within(text.parse().ok().context("it is not a whole number of 32 bits; for example 1")?, given)
+}
+
+fn within(value: u32, given: Given) -> anyhow::Result<u32> {
+    Ok(given.check(value).map(|()| value)?)
 }
 
 /// Where to listen: `/ip4/0.0.0.0/tcp/4001`.
-pub(crate) fn listen_address(text: &str) -> Result<String, String> {
+pub(crate) fn listen_address(text: &str) -> anyhow::Result<String> {
     let good = |a: &Multiaddr| a.iter().any(|part| matches!(part, Protocol::Tcp(_) | Protocol::Udp(_)));
     match text.parse::<Multiaddr>() {
         Ok(address) if good(&address) => Ok(text.to_owned()),
-        Ok(_) => Err("it has no port; for example /ip4/0.0.0.0/tcp/4001".into()),
-        Err(e) => Err(format!("it is not a multiaddr ({e}); for example /ip4/0.0.0.0/tcp/4001")),
+        Ok(_) => bail!("it has no port; for example /ip4/0.0.0.0/tcp/4001"),
+        Err(e) => bail!("it is not a multiaddr ({e}); for example /ip4/0.0.0.0/tcp/4001"),
     }
 }
 
 /// A peer to meet: `/ip4/192.0.2.1/tcp/4001/p2p/12D3…`.
-pub(crate) fn peer_address(text: &str) -> Result<String, String> {
-    match text.parse::<Multiaddr>() {
-        Ok(address) if !address.is_empty() => Ok(text.to_owned()),
-        _ => Err("it is not a multiaddr; expected /ip4/ADDRESS/tcp/PORT/p2p/PEERID, as `sublet node status` of the \
-                  peer shows it"
-            .into()),
-    }
-}
-
-/// Memory in MiB: `512MiB`.
-pub(crate) fn memory(text: &str) -> Result<u32, String> {
-    let mib = parse_mib(text).map_err(|e| e.to_string())?;
-    given::MEMORY.check(mib).map(|()| mib).map_err(|e| e.to_string())
-}
-
-/// Disk in GiB: `10GiB`.
-pub(crate) fn disk(text: &str) -> Result<u32, String> {
-    parse_gib(text).map_err(|e| e.to_string())
-}
-
-/// A lease or a bid by its id or the first digits of it, or by the name of the machine. What is meant is found later.
-pub(crate) fn id(text: &str) -> Result<String, String> {
-    let digits = text.trim_end_matches(".sublet").strip_prefix("0x");
-    let is_wrong = |digits: &str| {
-        !(4..=64).contains(&digits.len()) || !digits.bytes().all(|digit| digit.is_ascii_hexdigit())
-    };
-    if text.is_empty() || digits.is_some_and(is_wrong) {
-        return Err("it is no id: give its first 4 or more hexadecimal digits, as the lists show them".into());
-    }
+pub(crate) fn peer_address(text: &str) -> anyhow::Result<String> {
+    ensure!(
+        text.parse::<Multiaddr>().is_ok_and(|address| !address.is_empty()),
+        "it is not a multiaddr; expected /ip4/ADDRESS/tcp/PORT/p2p/PEERID, as `sublet node status` of the peer shows it"
+    );
     Ok(text.to_owned())
 }
 
+/// Memory in MiB: `512MiB`.
+pub(crate) fn memory(text: &str) -> anyhow::Result<u32> {
+    within(parse_mib(text)?, given::MEMORY)
+}
+
+/// A lease, bid or credential by its id or the first digits of it, or by the name of the machine. What is meant is found later.
+#[derive(Debug, Clone)]
+pub(crate) struct Id(String);
+
+impl FromStr for Id {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let digits = text.trim_end_matches(".sublet").strip_prefix("0x");
+        let is_id = |digits: &str| {
+            (4..=64).contains(&digits.len()) && digits.bytes().all(|it| it.is_ascii_hexdigit())
+        };
+        ensure!(
+            !text.is_empty() && digits.is_none_or(is_id),
+            "it is no id: give its first 4 or more hexadecimal digits, as the lists show them"
+        );
+        Ok(Self(text.to_owned()))
+    }
+}
+
+impl Deref for Id {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The only argument of many commands.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LeaseArg {
+    /// Machine name, lease id or id prefix.
+    pub(crate) lease: Id,
+}
+
 /// A provider that money may go to. Short names and prefixes can be imitated.
-pub(crate) fn provider(text: &str) -> Result<Address, String> {
-    text.parse().map_err(|_| {
-        "expected the provider's whole address: `sublet provider show NAME` prints it".to_owned()
-    })
+pub(crate) fn provider(text: &str) -> anyhow::Result<Address> {
+    text.parse().ok().context("expected the provider's whole address: `sublet provider show NAME` prints it")
 }
 
 /// A node by its key, or by its peer id.
-pub(crate) fn node(text: &str) -> Result<B256, String> {
+pub(crate) fn node(text: &str) -> anyhow::Result<B256> {
     let by_peer_id = || text.parse().ok().and_then(|peer| node_key(&peer));
-    text.parse().ok().or_else(by_peer_id).ok_or_else(|| {
+    text.parse().ok().or_else(by_peer_id).with_context(|| {
         format!(
             "'{text}' is no node: expected its key or its peer id, as `sublet node status` shows them there"
         )
@@ -306,6 +322,16 @@ impl UnitArgs {
     }
 }
 
+/// The text of a file that the user has named.
+pub(crate) fn read_text(path: &Path, max_bytes: usize) -> anyhow::Result<String> {
+    text_file::read(path, max_bytes).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// A path as the API takes it.
+pub(crate) fn text_of(path: &Path) -> anyhow::Result<&str> {
+    path.to_str().with_context(|| format!("the path {} is not UTF-8: rename it", path.display()))
+}
+
 /// The public keys of files, one a line.
 pub(crate) fn public_keys(paths: &[PathBuf]) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
@@ -314,7 +340,7 @@ pub(crate) fn public_keys(paths: &[PathBuf]) -> anyhow::Result<Vec<String>> {
             .with_context(|| format!("cannot read the ssh public key {}", path.display()))?;
         let read = login_keys::read(&text)
             .map_err(|(line, error)| anyhow::anyhow!("{}, line {line}: {error}", path.display()))?;
-        anyhow::ensure!(!read.is_empty(), "{} has no key: give a .pub file", path.display());
+        ensure!(!read.is_empty(), "{} has no key: give a .pub file", path.display());
         keys.extend(read.into_iter().filter(|key| !keys.contains(key)).collect::<Vec<_>>());
     }
     Ok(keys)
@@ -350,34 +376,38 @@ mod tests {
             (units("0"), "at least 1"),
             (memory("0MiB"), "at least 1MiB"),
         ] {
-            let said = said.unwrap_err();
+            let said = said.unwrap_err().to_string();
             assert!(said.contains(bound) && said.contains("for example"), "{said}");
         }
-        assert_eq!(bid_life("10m"), Ok(600));
-        assert_eq!(bond("0s"), Ok(0));
-        assert_eq!(lease_duration("366d"), Ok(366 * 86_400));
+        assert_eq!(bid_life("10m").unwrap(), 600);
+        assert_eq!(bond("0s").unwrap(), 0);
+        assert_eq!(lease_duration("366d").unwrap(), 366 * 86_400);
     }
 
     #[test]
     fn a_minimum_bond_is_an_amount_or_a_duration_of_the_top_rate() {
         let at_seven = |text| min_bond(text).map(|bond| bond.base_units(7));
-        assert_eq!(at_seven("10m"), Ok(4_200));
-        assert_eq!(at_seven("0s"), Ok(0));
-        assert_eq!(at_seven("2"), Ok(2 * 10_u128.pow(18)));
-        assert_eq!(at_seven("0.5 CTK"), Ok(5 * 10_u128.pow(17)));
-        assert!(at_seven("2d").unwrap_err().contains("at most 1d"));
-        assert!(at_seven("much").unwrap_err().contains("or give a duration"));
+        assert_eq!(at_seven("10m").unwrap(), 4_200);
+        assert_eq!(at_seven("0s").unwrap(), 0);
+        assert_eq!(at_seven("2").unwrap(), 2 * 10_u128.pow(18));
+        assert_eq!(at_seven("0.5 CTK").unwrap(), 5 * 10_u128.pow(17));
+        assert!(at_seven("2d").unwrap_err().to_string().contains("at most 1d"));
+        assert!(at_seven("much").unwrap_err().to_string().contains("or give a duration"));
     }
 
     #[test]
     fn a_value_means_what_was_typed_or_is_refused() {
-        assert_eq!(rate(".036/h"), Ok(10_u64.pow(13)));
-        assert_eq!(amount(".5"), Ok(5 * 10_u128.pow(17)));
-        assert_eq!(lifetime("5m"), Ok(Duration::from_secs(300)));
-        for said in [rate("5/m").unwrap_err(), duration("1M").unwrap_err(), lifetime("5M").unwrap_err()] {
+        assert_eq!(rate(".036/h").unwrap(), 10_u64.pow(13));
+        assert_eq!(amount(".5").unwrap(), 5 * 10_u128.pow(17));
+        assert_eq!(lifetime("5m").unwrap(), Duration::from_secs(300));
+        for said in [
+            rate("5/m").unwrap_err().to_string(),
+            duration("1M").unwrap_err().to_string(),
+            lifetime("5M").unwrap_err().to_string(),
+        ] {
             assert!(said.contains("minutes or months"), "{said}");
         }
-        for said in [rate("$0.05/h").unwrap_err(), amount("20USD").unwrap_err()] {
+        for said in [rate("$0.05/h").unwrap_err().to_string(), amount("20USD").unwrap_err().to_string()] {
             assert!(said.contains("in dollars") && said.ends_with("convert it to CTK"), "{said}");
         }
     }
@@ -385,11 +415,11 @@ mod tests {
     #[test]
     fn addresses_are_checked_before_they_are_written() {
         for wrong in ["somewhere", "127.0.0.1:4001", "/ip4/127.0.0.1"] {
-            assert!(listen_address(wrong).unwrap_err().contains("/ip4/0.0.0.0/tcp/4001"));
+            assert!(listen_address(wrong).unwrap_err().to_string().contains("/ip4/0.0.0.0/tcp/4001"));
         }
         listen_address("/ip4/0.0.0.0/udp/4001/quic-v1").unwrap();
         for wrong in ["", "peer.example.org:4001"] {
-            assert!(peer_address(wrong).unwrap_err().contains("/p2p/PEERID"));
+            assert!(peer_address(wrong).unwrap_err().to_string().contains("/p2p/PEERID"));
         }
     }
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use sublet_market::codec;
 
-use crate::{context::Context, formats::SCHEMA_VERSION};
+use crate::{context::Context, formats::SCHEMA_VERSION, table::Facts};
 
 /// The commit that a package was made of, set by who makes it.
 const COMMIT: Option<&str> = option_env!("SUBLET_COMMIT");
@@ -32,11 +32,10 @@ pub(crate) fn versions(context: &Context) -> anyhow::Result<()> {
         store: SCHEMA_VERSION,
     };
     context.output.print(&versions, |versions| {
-        let commit = versions.commit.unwrap_or("unknown: not from a package");
-        format!(
-            "sublet    {}\ncommit    {commit}\nmessages  {}\nstore     {}",
-            versions.sublet, versions.messages, versions.store
-        )
+        Facts::of("sublet", versions.sublet)
+            .row("commit", versions.commit.unwrap_or("unknown: not from a package"))
+            .row("messages", versions.messages)
+            .row("store", versions.store)
     })
 }
 

@@ -1,6 +1,7 @@
 //! `sublet address`: public HTTP addresses of machines.
 
 use alloy_primitives::B256;
+use anyhow::ensure;
 use clap::{Subcommand, ValueEnum};
 use sublet_api::{
     addresses::{AddressInfo, AddressRequest},
@@ -12,10 +13,11 @@ use sublet_market::route::{GATEWAY, check_domain};
 use super::machine::starting::explained;
 use crate::{
     context::Context,
-    errors::Refused,
-    output::{note, table},
+    errors::refuse,
+    output::note,
+    table::Table,
     target::Leases,
-    values,
+    values::{self, Id},
 };
 
 /// Who holds the key of a domain's certificate.
@@ -34,8 +36,7 @@ pub(crate) enum Address {
     /// Changes the address if the port already has one, and prints its URLs.
     Add {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// A TCP port that was opened with --port when the machine was rented.
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
@@ -71,7 +72,7 @@ impl Address {
                 (request.port, request.domain, request.passthrough) =
                     (port, domain, tls == Some(Tls::Passthrough));
                 if let Some(via) = via {
-                    request.via = Some(gateway(&client, &via).await?);
+                    request.via = Some(gateway(&client, &via, GATEWAY).await?);
                 }
                 let address = explained(&client, id, &lease, client.add_address(id, &request)).await?;
                 context.output.print(&address, |address| match &address.urls[..] {
@@ -90,21 +91,15 @@ impl Address {
 }
 
 /// A domain as people type it.
-pub(crate) fn domain(text: &str) -> Result<String, String> {
+pub(crate) fn domain(text: &str) -> anyhow::Result<String> {
     let domain = sublet_market::route::canonical(text);
-    if !domain.is_ascii() {
-        return Err("write an international domain in its ASCII form, which begins with xn--".to_owned());
-    }
-    check_domain(&domain).map(|()| domain).map_err(|error| error.to_string())
+    ensure!(domain.is_ascii(), "write an international domain in its ASCII form, which begins with xn--");
+    check_domain(&domain)?;
+    Ok(domain)
 }
 
-/// The node that `--via` names: by its key or peer id, or by the account of its offers.
-pub(crate) async fn gateway(client: &ApiClient, via: &str) -> anyhow::Result<B256> {
-    gateway_with(client, via, GATEWAY).await
-}
-
-/// The same among the offers with the trait `wanted`.
-pub(crate) async fn gateway_with(client: &ApiClient, via: &str, wanted: &str) -> anyhow::Result<B256> {
+/// The node that `--via` names: by its key or peer id, or by the account of its offers with the trait `wanted`.
+pub(crate) async fn gateway(client: &ApiClient, via: &str, wanted: &str) -> anyhow::Result<B256> {
     if let Ok(node) = values::node(via) {
         return Ok(node);
     }
@@ -118,7 +113,7 @@ pub(crate) async fn gateway_with(client: &ApiClient, via: &str, wanted: &str) ->
         Some(_) => "several gateways",
         None => "no gateway",
     };
-    Err(Refused(format!("--via {via} names {count}: see `sublet offer list --trait {wanted}`")).into())
+    refuse!("--via {via} names {count}: see `sublet offer list --trait {wanted}`")
 }
 
 /// Warns that a port is still public, or will be again, because an address leads to it.
@@ -128,18 +123,18 @@ pub(crate) async fn warn_of_address(client: &ApiClient, lease: B256, port: u16) 
     for AddressInfo { name, .. } in
         all.iter().filter(|one| (one.lease, one.port, one.ending) == (lease, port, false))
     {
-        note(format_args!(
+        note!(
             "warning: the address {name} makes port {port} public whenever that is open; end it with `sublet address rm {name}`"
-        ));
+        );
     }
 }
 
 /// Tells what the owner of an address that does not work yet has to do.
 pub(crate) fn note_what_is_left(address: &AddressInfo) {
     let Some(problem) = &address.problem else { return };
-    note(format_args!("warning: {problem}"));
+    note!("warning: {problem}");
     if !address.records.is_empty() {
-        note(format_args!("the domain needs these DNS records:{}", records(address)));
+        note!("the domain needs these DNS records:{}", records(address));
     }
     note("the node keeps trying: see `sublet address ls`");
 }
@@ -154,18 +149,16 @@ fn records(address: &AddressInfo) -> String {
 }
 
 fn listed(all: &[AddressInfo]) -> String {
-    if all.is_empty() {
-        return "no addresses: add one with `sublet address add MACHINE 80`".into();
-    }
-    let row = |one: &AddressInfo| {
-        let state = match (one.ending, &one.problem) {
+    let mut text = Table::of(all)
+        .column("name", |one| &one.name)
+        .column("port", |one| one.port)
+        .column("state", |one| match (one.ending, &one.problem) {
             (true, _) => "ending",
             (false, Some(_)) => "waiting",
             (false, None) => "ready",
-        };
-        vec![one.name.clone(), one.port.to_string(), state.to_owned(), one.urls.join(" ")]
-    };
-    let mut text = table(&["name", "port", "state", "reached at"], all.iter().map(row));
+        })
+        .column("reached at", |one| one.urls.join(" "))
+        .or("no addresses: add one with `sublet address add MACHINE 80`");
     for one in all {
         text.extend(one.problem.iter().map(|problem| format!("\n{}: {problem}", one.name)));
         text.extend(one.domain.iter().map(|domain| format!("\nDNS records for {domain}:{}", records(one))));

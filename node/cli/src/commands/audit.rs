@@ -6,14 +6,14 @@ use alloy_primitives::B256;
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
-use sublet_base::text_file;
 
 use crate::{
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
     formats::{AuditEntry, AuditEvent, Grant, audit_digest, check_audit},
-    output::table,
-    values::{self, time},
+    ids,
+    table::Table,
+    values::{Id, read_text, time},
 };
 
 /// Show, export, check.
@@ -22,8 +22,7 @@ pub(crate) enum Audit {
     /// Show the audit log, oldest entry first.
     Show {
         /// Show only entries for this machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: Option<String>,
+        lease: Option<Id>,
     },
     /// Export the audit log as JSON lines, to a new file or to stdout.
     Export {
@@ -49,7 +48,7 @@ async fn lines(context: &Context) -> anyhow::Result<Vec<String>> {
     let client = context.client()?;
     let mut all = Vec::new();
     loop {
-        let more: Vec<String> = client.audit_log(all.len() as u64).await?;
+        let more = client.audit_log(all.len() as u64).await?;
         if more.is_empty() {
             return Ok(all);
         }
@@ -81,11 +80,7 @@ impl Audit {
             }
             Self::Verify { file, has } => {
                 let lines = match file {
-                    Some(file) => {
-                        let text = text_file::read(&file, usize::MAX);
-                        let text = text.with_context(|| format!("cannot read {}", file.display()))?;
-                        text.lines().map(str::to_owned).collect()
-                    }
+                    Some(file) => read_text(&file, usize::MAX)?.lines().map(str::to_owned).collect(),
                     None => lines(context).await?,
                 };
                 verify(context, &lines, has)
@@ -99,10 +94,9 @@ fn verify(context: &Context, lines: &[String], has: Option<B256>) -> anyhow::Res
         check_audit(lines.iter().map(String::as_str)).map_err(|fault| Refused(fault.to_string()))?;
     let last = lines.last().map(|line| audit_digest(line)).unwrap_or_default();
     if let Some(digest) = has.filter(|digest| !lines.iter().any(|line| audit_digest(line) == *digest)) {
-        let why = format!(
+        refuse!(
             "no entry of this log has the digest {digest}: it has been truncated or rewritten since then"
         );
-        return Err(Refused(why).into());
     }
     context.output.print(&json!({ "entries": entries.len(), "last": last }), |_| {
         format!(
@@ -113,21 +107,20 @@ fn verify(context: &Context, lines: &[String], has: Option<B256>) -> anyhow::Res
 }
 
 fn list(entries: &[AuditEntry]) -> String {
-    if entries.is_empty() {
-        return "nothing yet: nobody was granted a role on a lease of this node".into();
-    }
-    let row = |entry: &AuditEntry| {
-        let what = match &entry.event {
-            AuditEvent::Granted { grant: Grant { roles, until, .. }, .. } => {
-                let until = if *until == 0 { String::new() } else { format!(" until {}", time(*until)) };
-                format!("was granted {roles}{until}")
+    Table::of(entries)
+        .column("time", |entry| time(entry.at))
+        .column("lease", |entry| ids::called(entry.lease, None))
+        .column("account", |entry| entry.account)
+        .column("what", |entry| match &entry.event {
+            AuditEvent::Granted { grant: Grant { roles, until: 0, .. }, .. } => {
+                format!("was granted {roles}")
+            }
+            AuditEvent::Granted { grant, .. } => {
+                format!("was granted {} until {}", grant.roles, time(grant.until))
             }
             AuditEvent::Revoked { .. } => "has lost its roles".to_owned(),
             AuditEvent::Used { action, .. } => action.clone(),
             AuditEvent::Refused { action, why, .. } => format!("refused: {action} ({why})"),
-        };
-        let lease = entry.lease.to_string().chars().take(10).collect();
-        vec![time(entry.at), lease, entry.account.to_string(), what]
-    };
-    table(&["time", "lease", "account", "what"], entries.iter().map(row))
+        })
+        .or("nothing yet: nobody was granted a role on a lease of this node")
 }

@@ -20,7 +20,7 @@ use crate::{
     ask::confirm_at_terminal,
     context::Context,
     output::note,
-    values::{self, UnitArgs},
+    values::{self, Id, UnitArgs},
 };
 
 /// Buy: post, list and cancel bids, and see why nothing fits.
@@ -39,23 +39,18 @@ pub(crate) enum Bid {
         limit: Option<usize>,
     },
     /// Show a bid: its state, the offers that match, and who declined and why.
-    Show {
-        /// The bid's id, or its first digits.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        bid: String,
-    },
+    Show(Named),
     /// Explain why no offer fits: how many fail on each rule, and the nearest miss.
-    Explain {
-        /// The bid's id, or its first digits.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        bid: String,
-    },
+    Explain(Named),
     /// Cancel a bid: stop looking for a provider.
-    Cancel {
-        /// The bid's id, or its first digits.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        bid: String,
-    },
+    Cancel(Named),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The bid's id, or its first digits.
+    #[arg(value_name = "ID")]
+    bid: Id,
 }
 
 /// What is wanted.
@@ -122,20 +117,19 @@ impl Bid {
                 bids.truncate(limit.unwrap_or(usize::MAX));
                 context.output.print(&bids, |bids| list(context.room(), bids))
             }
-            Self::Show { bid } => {
+            Self::Show(Named { bid }) => {
                 let id = context.bid_id(&bid).await?;
                 context.output.print(&context.client()?.bid(id).await?, show)
             }
-            Self::Explain { bid } => {
+            Self::Explain(Named { bid }) => {
                 let id = context.bid_id(&bid).await?;
                 let bid: BidInfo = context.client()?.bid(id).await?.base;
                 let data = json!({ "explanation": bid.explanation, "declines": bid.declines });
                 context.output.print(&data, |_| explain(&bid, "\n"))
             }
-            Self::Cancel { bid } => {
+            Self::Cancel(Named { bid }) => {
                 let id = context.bid_id(&bid).await?;
-                let done = context.client()?.cancel_bid(id).await?;
-                context.output.print(&done, |done| cancelled(id, done))
+                context.output.print(&context.client()?.cancel_bid(id).await?, |done| cancelled(id, done))
             }
         }
     }
@@ -196,15 +190,15 @@ fn print_quote(quote: &QuoteInfo) -> bool {
     let terms = &quote.terms;
     let far = quote.warning(WarningKind::LimitFarAboveMarket);
     if quote.refusal.is_none() {
-        note(format_args!(
+        note!(
             "{} for {}, at most {}\n{}",
             quote::size(terms),
             format_duration(terms.duration.into()),
             quote::cost(terms.max_rate, terms.duration),
             quote::prices(quote)
-        ));
+        );
     } else if let Some(far) = far {
-        note(format_args!("warning: {far}"));
+        note!("warning: {far}");
     }
     far.is_some()
 }

@@ -11,14 +11,10 @@ use super::provider;
 use crate::{
     context::Context,
     ids,
-    output::{Column, Room, facts, fitted, price_paid, short},
+    output::{Room, hourly, price_paid, short},
+    table::{Facts, Table},
     values::{describe, time},
 };
-
-/// `0x` and eight digits: enough to name one lease among those of a home.
-const SHORT_ID: usize = 10;
-const COLUMNS: [Column; 6] =
-    [("id", 0), ("phase", 0), ("machine", 2), ("price", 1), ("for", 3), ("provider", 4)];
 
 /// What a bid that is cancelled may still come to, by the node's answer.
 pub(crate) fn cancelled(id: B256, done: &CancelledBid) -> String {
@@ -34,8 +30,8 @@ pub(crate) fn cancelled(id: B256, done: &CancelledBid) -> String {
 
 /// What to do with a machine that runs. A name is easier to type than an id.
 pub(crate) fn running(context: &Context, bid: &FullBid, name: Option<&str>) -> String {
-    let id = bid.id.to_string();
-    let called = name.unwrap_or_else(|| id.get(..SHORT_ID).unwrap_or(&id));
+    let id = bid.id;
+    let called = ids::called(id, name);
     format!(
         "the machine of lease {id} runs at {}\nlog in:  {}\nend it:  {}",
         bid.rate.map(|rate| price_paid(rate, bid.is_reserved())).unwrap_or_default(),
@@ -75,45 +71,34 @@ fn wanted(bid: &BidInfo) -> String {
 }
 
 pub(super) fn list(room: Room, bids: &[FullBid]) -> String {
-    if bids.is_empty() {
-        return "no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`".into();
-    }
-    let ids = ids::listed(bids.iter().map(|bid| bid.id), room.is_wide());
-    let rows = bids.iter().zip(ids).map(|(bid, id)| {
-        vec![
-            id,
-            bid.phase.as_str().into(),
-            if bid.units == 1 { describe(&bid.unit) } else { wanted(bid) },
-            crate::output::hourly(bid.rate.unwrap_or(bid.max_rate), bid.is_reserved()),
-            format_duration(u64::from(bid.duration)),
-            bid.provider.map(|address| provider::label(address, room)).unwrap_or_default(),
-        ]
-    });
-    fitted(room, &COLUMNS, rows.collect())
+    let id = ids::listed(bids.iter().map(|bid| bid.id), room);
+    Table::within(room, bids)
+        .column("id", |bid| id(bid.id))
+        .column("phase", |bid| bid.phase.as_str())
+        .optional("machine", 2, |bid| if bid.units == 1 { describe(&bid.unit) } else { wanted(bid) })
+        .optional("price", 1, |bid| hourly(bid.rate.unwrap_or(bid.max_rate), bid.is_reserved()))
+        .optional("for", 3, |bid| format_duration(bid.duration.into()))
+        .optional("provider", 4, |bid| bid.provider.map(|it| provider::label(it, room)).unwrap_or_default())
+        .or("no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`")
 }
 
 pub(super) fn show(bid: &FullBid) -> String {
     let price = |rate| price_paid(rate, bid.is_reserved());
-    let mut rows = vec![
-        ("id", bid.id.to_string()),
-        ("phase", bid.phase.as_str().to_owned()),
-        ("wanted", wanted(bid)),
-        ("maximum price", price(bid.max_rate)),
-        ("for", format_duration(u64::from(bid.duration))),
-        ("budget", bid.budget.about()),
-        ("valid until", time(bid.valid_until)),
-    ];
-    rows.extend(bid.provider.map(|provider| ("provider", provider::label(provider, Room::wide()))));
-    rows.extend(bid.rate.map(|rate| ("price", price(rate))));
-    rows.extend(bid.settle_tx.map(|tx| ("settled in", tx.to_string())));
-    rows.extend(bid.failure.clone().map(|failure| ("ended because", failure)));
-    rows.extend(bid.continues.map(|failed| ("replaces", failed.to_string())));
-    rows.extend(bid.trouble.clone().map(|trouble| ("last error", trouble)));
-    let mut text = facts(&rows);
-    if bid.explanation.is_some() || !bid.declines.is_empty() {
-        text = format!("{text}\n\n{}", explain(bid, "\n"));
-    }
-    text
+    let facts = Facts::of("id", bid.id)
+        .row("phase", bid.phase.as_str())
+        .row("wanted", wanted(bid))
+        .row("maximum price", price(bid.max_rate))
+        .row("for", format_duration(bid.duration.into()))
+        .row("budget", bid.budget.about())
+        .row("valid until", time(bid.valid_until))
+        .rows("provider", bid.provider.map(|provider| provider::label(provider, Room::wide())))
+        .rows("price", bid.rate.map(price))
+        .rows("settled in", bid.settle_tx)
+        .rows("ended because", &bid.failure)
+        .rows("replaces", bid.continues)
+        .rows("last error", &bid.trouble);
+    let is_explained = bid.explanation.is_some() || !bid.declines.is_empty();
+    if is_explained { format!("{facts}\n\n{}", explain(bid, "\n")) } else { facts.to_string() }
 }
 
 #[cfg(test)]

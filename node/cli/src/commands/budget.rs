@@ -1,5 +1,6 @@
 //! `sublet budget`
 
+use anyhow::Context as _;
 use clap::Subcommand;
 use sublet_api::types::{Amount, BudgetInfo, SetBudget};
 
@@ -24,16 +25,12 @@ pub(crate) enum BudgetCommand {
     Clear,
 }
 
-fn per_day(text: &str) -> Result<u128, String> {
+fn per_day(text: &str) -> anyhow::Result<u128> {
     let amount = text.strip_suffix("/day").or_else(|| text.strip_suffix("/d"));
     let amount =
-        amount.ok_or_else(|| format!("'{text}' is not a daily budget: put /day behind the amount"))?;
-    match values::amount(amount.trim())? {
-        0 => {
-            Err("a budget must be greater than zero, such as 20/day; `sublet budget clear` removes it".into())
-        }
-        amount => Ok(amount),
-    }
+        amount.with_context(|| format!("'{text}' is not a daily budget: put /day behind the amount"))?;
+    let amount = Some(values::amount(amount.trim())?).filter(|amount| *amount > 0);
+    amount.context("a budget must be greater than zero, such as 20/day; `sublet budget clear` removes it")
 }
 
 impl BudgetCommand {

@@ -4,7 +4,11 @@ use clap::{Args, Subcommand};
 use sublet_api::confidential::{AttestationInfo, Confidentiality, NewKeyHolders};
 use sublet_infra::confidential::KeyHolders;
 
-use crate::{context::Context, output::facts, values};
+use crate::{
+    context::Context,
+    table::Facts,
+    values::{Id, LeaseArg},
+};
 
 const EMULATED: &str = "emulated: its provider can read it";
 
@@ -40,18 +44,13 @@ impl ConfidentialArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Confidential {
     /// Verify a fresh report of a confidential machine, and show it.
-    Attest {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Attest(LeaseArg),
     /// Split the key of a confidential machine's disk among other holders.
     ///
     /// The machine must be running and unlocked. Its former holders need not answer.
     KeyHolders {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Peer ids of all the new holders.
         #[arg(required = true, value_name = "PEER")]
         peers: Vec<String>,
@@ -65,7 +64,7 @@ impl Confidential {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
         let attestation = match self {
-            Self::Attest { lease } => client.attestation(context.lease_id(&lease).await?).await?,
+            Self::Attest(LeaseArg { lease }) => client.attestation(context.lease_id(&lease).await?).await?,
             Self::KeyHolders { lease, peers, key_threshold: threshold } => {
                 let id = context.lease_id(&lease).await?;
                 client.replace_key_holders(id, &NewKeyHolders { peers, threshold }).await?
@@ -84,17 +83,14 @@ pub(super) fn describe(state: Confidentiality) -> &'static str {
     }
 }
 
-fn show(it: &AttestationInfo) -> String {
+fn show(it: &AttestationInfo) -> Facts {
     let levels: Vec<String> =
         it.tcb.iter().map(|(component, level)| format!("{component} {level}")).collect();
-    let mut rows = vec![
-        ("report", if it.emulated { EMULATED } else { "verified" }.to_owned()),
-        ("processor", format!("{}, {}, {} vCPU", it.tee, it.product, it.vcpus)),
-        ("firmware", levels.join(", ")),
-        ("measurement", it.measurement.clone()),
-        ("host key", it.host_key.clone()),
-        ("key holders", format!("{} of {}", it.key_threshold, it.key_holders.len())),
-    ];
-    rows.extend(it.key_holders.iter().map(|peer| ("", peer.clone())));
-    facts(&rows)
+    Facts::of("report", if it.emulated { EMULATED } else { "verified" })
+        .row("processor", format!("{}, {}, {} vCPU", it.tee, it.product, it.vcpus))
+        .row("firmware", levels.join(", "))
+        .row("measurement", &it.measurement)
+        .row("host key", &it.host_key)
+        .row("key holders", format!("{} of {}", it.key_threshold, it.key_holders.len()))
+        .rows("", &it.key_holders)
 }

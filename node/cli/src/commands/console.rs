@@ -6,7 +6,7 @@ use clap::Args;
 use sublet_api::types::ConsoleLink;
 use sublet_base::{child, home::write_atomic};
 
-use crate::{context::Context, errors::Refused, output::note};
+use crate::{context::Context, errors::refuse, output::note};
 
 /// Where a program finds the desktop of who has started it.
 const SCREEN: [&str; 7] = [
@@ -36,14 +36,12 @@ pub(crate) struct Console {
 
 impl Console {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let link: ConsoleLink = context.client()?.create_console_link().await?;
+        let link = context.client()?.create_console_link().await?;
         if self.remote && link.remote.is_none() {
-            return Err(Refused(
+            refuse!(
                 "this node is reached on its own host only: add a section [api.tls] to node.toml (see docs/start/console.md), or \
                  forward its port by ssh"
-                    .into(),
-            )
-            .into());
+            );
         }
         context.output.print(&link, |link| match &link.remote {
             Some(remote) if self.remote => remote.clone(),
@@ -53,7 +51,7 @@ impl Console {
             match open(context, &link) {
                 Ok(true) => note("opening it in your browser; the link works once, for five minutes"),
                 Ok(false) => note("open it in a browser on this host; it works once, for five minutes"),
-                Err(error) => note(format_args!("cannot open a browser ({error}): open the link by hand")),
+                Err(error) => note!("cannot open a browser ({error}): open the link by hand"),
             }
         }
         Ok(())

@@ -28,43 +28,19 @@ const TWO_SIDES: &str =
 /// Longest first line of a machine, in bytes: it may say anything.
 const MAX_LINE_BYTES: u64 = 64;
 
-/// One end of a copy.
-enum Place<'a> {
-    Here(&'a Path),
-    There { lease: &'a str, path: &'a str },
-}
-
-impl<'a> Place<'a> {
-    fn here(self) -> Option<&'a Path> {
-        if let Self::Here(path) = self { Some(path) } else { None }
-    }
-
-    fn there(self) -> Option<(&'a str, &'a str)> {
-        if let Self::There { lease, path } = self { Some((lease, path)) } else { None }
-    }
-}
-
-/// `LEASE:PATH` is on a machine. A path of this host with a colon in its first part is written with `./`.
-fn place(text: &str) -> Place<'_> {
-    match text.split_once(':') {
-        Some((lease, path)) if !lease.is_empty() && !lease.contains('/') => Place::There { lease, path },
-        _ => Place::Here(Path::new(text)),
-    }
+/// The machine and the path of `LEASE:PATH`. A path of this host with a colon in its first part is written with `./`.
+fn on_machine(text: &str) -> Option<(&str, &str)> {
+    text.split_once(':').filter(|(lease, _)| !lease.is_empty() && !lease.contains('/'))
 }
 
 /// Copies files and folders. Nothing is copied unless all the arguments fit together.
 pub(crate) async fn copy(context: &Context, sources: &[String], to: &str) -> anyhow::Result<()> {
-    let sources = sources.iter().map(|source| place(source));
-    match place(to) {
-        Place::There { lease, path } => {
-            let sources: Option<Vec<_>> = sources.map(Place::here).collect();
-            upload(context, &sources.context(TWO_SIDES)?, lease, path).await
-        }
-        Place::Here(to) => {
-            let sources: Option<Vec<_>> = sources.map(Place::there).collect();
-            download(context, &sources.context(TWO_SIDES)?, to).await
-        }
+    if let Some((lease, path)) = on_machine(to) {
+        ensure!(sources.iter().all(|source| on_machine(source).is_none()), TWO_SIDES);
+        return upload(context, &sources.iter().map(Path::new).collect::<Vec<_>>(), lease, path).await;
     }
+    let sources: Option<Vec<_>> = sources.iter().map(|source| on_machine(source)).collect();
+    download(context, &sources.context(TWO_SIDES)?, Path::new(to)).await
 }
 
 async fn upload(context: &Context, sources: &[&Path], machine: &str, to: &str) -> anyhow::Result<()> {
@@ -230,10 +206,10 @@ mod tests {
 
     #[test]
     fn a_colon_names_a_machine() {
-        assert!(matches!(place("web1:/root/x:y"), Place::There { lease: "web1", path: "/root/x:y" }));
-        assert!(matches!(place("web1:"), Place::There { path: "", .. }));
+        assert_eq!(on_machine("web1:/root/x:y"), Some(("web1", "/root/x:y")));
+        assert_eq!(on_machine("web1:"), Some(("web1", "")));
         for here in ["file", "./a:b", "/tmp/a:b", ":x"] {
-            assert!(matches!(place(here), Place::Here(_)), "{here}");
+            assert_eq!(on_machine(here), None, "{here}");
         }
     }
 }

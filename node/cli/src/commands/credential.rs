@@ -5,16 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use alloy_primitives::hex;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use sublet_api::{
     client::ApiClient,
-    types::{
-        AddCredential, CredentialInfo, Identity, IssueCredential, PresentCredential, Presented, Revoked,
-    },
+    types::{AddCredential, CredentialInfo, Identity, IssueCredential, PresentCredential},
 };
 use sublet_base::{text_file, wall};
 use sublet_identity::{
@@ -27,8 +24,9 @@ use crate::{
     errors::Refused,
     ids,
     offline::credentials::{Revocations, web_keys},
-    output::{Column, Room, facts, fitted, note},
-    values::{self, time},
+    output::{Room, note},
+    table::{Facts, Table},
+    values::{self, Id, time},
 };
 
 /// Who this node is.
@@ -85,8 +83,8 @@ pub(crate) enum CredentialCommand {
     /// Show a credential's claims.
     Show {
         /// Credential id or id prefix.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        credential: String,
+        #[arg(value_name = "ID")]
+        credential: Id,
     },
     /// Verify a credential or presentation.
     ///
@@ -97,8 +95,8 @@ pub(crate) enum CredentialCommand {
     /// It is valid for one audience and for ten minutes.
     Present {
         /// Credential id or id prefix.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        credential: String,
+        #[arg(value_name = "ID")]
+        credential: Id,
         /// The verifier: its DID, or any name that it uses for itself.
         #[arg(long, value_name = "NAME")]
         audience: String,
@@ -114,8 +112,8 @@ pub(crate) enum CredentialCommand {
     /// Revocation is permanent, and costs one small transaction.
     Revoke {
         /// Credential id or id prefix.
-        #[arg(value_parser = values::id, value_name = "ID")]
-        credential: String,
+        #[arg(value_name = "ID")]
+        credential: Id,
     },
 }
 
@@ -181,7 +179,7 @@ struct Verified {
 impl IdCommand {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let Self::Show = self;
-        let identity: Identity = context.client()?.identity().await?;
+        let identity = context.client()?.identity().await?;
         context.output.print(&identity, |identity| {
             let document = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default();
             let Identity { account, node, vouchers } = identity;
@@ -204,7 +202,7 @@ impl CredentialCommand {
             Self::Verify(verify) => verify.run(context).await,
             Self::Add { file } => {
                 let body = AddCredential { jwt: read(&file)? };
-                let added: CredentialInfo = context.client()?.add_credential(&body).await?;
+                let added = context.client()?.add_credential(&body).await?;
                 context.output.print(&added, |added| {
                     format!(
                         "{}\n\nlet buyers see it:  sublet offer post --trait {} …",
@@ -214,24 +212,22 @@ impl CredentialCommand {
                 })
             }
             Self::List => {
-                let all: Vec<CredentialInfo> = context.client()?.credentials().await?;
+                let all = context.client()?.credentials().await?;
                 context.output.print(&all, |all| list(context.room(), all))
             }
             Self::Show { credential } => {
-                let found = find(&context.client()?, &credential).await?;
-                context.output.print(&found, described)
+                context.output.print(&find(&context.client()?, &credential).await?, described)
             }
             Self::Present { credential, audience, nonce, disclose } => {
                 let client = context.client()?;
                 let id = find(&client, &credential).await?.id;
                 let body = PresentCredential { audience, nonce, disclose };
-                let shown: Presented = client.present_credential(id, &body).await?;
-                context.output.print(&shown, |shown| shown.jwt.clone())
+                context.output.print(&client.present_credential(id, &body).await?, |shown| shown.jwt.clone())
             }
             Self::Revoke { credential } => {
                 let client = context.client()?;
                 let id = find(&client, &credential).await?.id;
-                let done: Revoked = client.revoke_credential(id).await?;
+                let done = client.revoke_credential(id).await?;
                 context.output.print(&done, |done| match done.tx {
                     Some(tx) => format!("credential {id} is revoked by {tx}"),
                     None => format!("credential {id} was revoked already"),
@@ -259,11 +255,12 @@ impl Issue {
             valid_for: self.valid_for.into(),
             private: self.private,
         };
-        let issued: CredentialInfo = context.client()?.issue_credential(&body).await?;
-        note(format!(
+        let issued = context.client()?.issue_credential(&body).await?;
+        note!(
             "issued {} about {}: send it to the subject, who runs `sublet credential add FILE`",
-            issued.id, issued.subject
-        ));
+            issued.id,
+            issued.subject
+        );
         context.output.print(&issued, |issued| issued.jwt.clone())
     }
 }
@@ -319,12 +316,10 @@ fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 async fn find(client: &ApiClient, text: &str) -> anyhow::Result<CredentialInfo> {
-    let all: Vec<CredentialInfo> = client.credentials().await?;
-    let choices: Vec<_> = all.iter().map(|one| (hex::encode(one.id), None)).collect();
-    let found = ids::pick(text, &choices)?.and_then(|found| all.into_iter().nth(found));
-    found.ok_or_else(|| {
-        Refused(format!("this node has no credential {text}: see `sublet credential list`")).into()
-    })
+    let found = ids::find(text, client.credentials().await?, |one| one.id)?;
+    Ok(found.ok_or_else(|| {
+        Refused(format!("this node has no credential {text}: see `sublet credential list`"))
+    })?)
 }
 
 fn said(claims: &Map<String, Value>) -> String {
@@ -342,44 +337,34 @@ fn until(valid_until: Option<u64>) -> String {
 }
 
 fn told(verified: &Verified) -> String {
-    let mut rows = vec![
-        ("issuer", verified.issuer.clone()),
-        ("subject", verified.subject.to_string()),
-        ("says", said(&verified.claims)),
-        ("valid until", until(verified.valid_until)),
-    ];
-    if !verified.on_chain {
-        rows.push(("not checked", "whether it was revoked".to_owned()));
-    }
-    format!("the {} is valid\n{}", verified.kind, facts(&rows))
+    let facts = Facts::of("issuer", &verified.issuer)
+        .row("subject", verified.subject)
+        .row("says", said(&verified.claims))
+        .row("valid until", until(verified.valid_until))
+        .rows("not checked", (!verified.on_chain).then_some("whether it was revoked"));
+    format!("the {} is valid\n{facts}", verified.kind)
 }
 
-fn described(one: &CredentialInfo) -> String {
-    let mut rows = vec![
-        ("id", one.id.to_string()),
-        ("kind", one.kind.clone()),
-        ("issuer", one.issuer.clone()),
-        ("subject", one.subject.clone()),
-        ("says", said(&one.claims)),
-        ("valid until", until(one.valid_until)),
-        ("in offers", one.named.clone()),
-    ];
-    if one.revoked {
-        rows.push(("revoked", "yes".to_owned()));
-    }
-    facts(&rows)
+fn described(one: &CredentialInfo) -> Facts {
+    Facts::of("id", one.id)
+        .row("kind", &one.kind)
+        .row("issuer", &one.issuer)
+        .row("subject", &one.subject)
+        .row("says", said(&one.claims))
+        .row("valid until", until(one.valid_until))
+        .row("in offers", &one.named)
+        .rows("revoked", one.revoked.then_some("yes"))
 }
-
-const COLUMNS: [Column; 5] = [("id", 0), ("says", 0), ("valid until", 1), ("issuer", 2), ("subject", 3)];
 
 fn list(room: Room, all: &[CredentialInfo]) -> String {
-    if all.is_empty() {
-        return "no credentials: issue one with `sublet credential issue`, or add one with `sublet credential add`".into();
-    }
-    let ids = ids::listed(all.iter().map(|one| one.id), room.is_wide());
-    let rows = all.iter().zip(ids).map(|(one, id)| {
-        let until = if one.revoked { "revoked".to_owned() } else { until(one.valid_until) };
-        vec![id, said(&one.claims), until, one.issuer.clone(), one.subject.clone()]
-    });
-    fitted(room, &COLUMNS, rows.collect())
+    let id = ids::listed(all.iter().map(|one| one.id), room);
+    let none =
+        "no credentials: issue one with `sublet credential issue`, or add one with `sublet credential add`";
+    Table::within(room, all)
+        .column("id", |one| id(one.id))
+        .column("says", |one| said(&one.claims))
+        .optional("valid until", 1, |one| if one.revoked { "revoked".into() } else { until(one.valid_until) })
+        .optional("issuer", 2, |one| &one.issuer)
+        .optional("subject", 3, |one| &one.subject)
+        .or(none)
 }

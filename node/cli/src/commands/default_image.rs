@@ -1,6 +1,5 @@
 //! The image that `sublet rent` boots when none is named.
 
-use clap::{ArgMatches, Args, Command, FromArgMatches, parser::ValueSource};
 use sublet_api::client::ApiClient;
 use sublet_infra::quote::QuoteRequest;
 
@@ -11,30 +10,6 @@ const PREFERRED: [&str; 2] = ["debian-13", "debian-12"];
 /// What they need.
 const MIN_MEMORY_MIB: u32 = 256;
 const MIN_DISK_GIB: u32 = 2;
-
-/// Whether `--image` was left out. It must come before the flag's own field, which takes the value out of the matches.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ImageIsDefault(pub(super) bool);
-
-impl FromArgMatches for ImageIsDefault {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Ok(Self(matches.value_source("image") == Some(ValueSource::DefaultValue)))
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|new| *self = new)
-    }
-}
-
-impl Args for ImageIsDefault {
-    fn augment_args(command: Command) -> Command {
-        command
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        command
-    }
-}
 
 /// The same request with the newest Debian that an offer has for it, and with enough disk for that.
 pub(super) async fn with_debian(

@@ -6,24 +6,29 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use sublet_api::{
     client::ApiClient,
-    deployments::{DeployedMachineInfo, DeployedMachineState, DeploymentState, Document, TakeOver},
+    deployments::{
+        DeployedMachineInfo, DeployedMachineState, DeploymentEvent, DeploymentState, Document, PlannedGroup,
+        TakeOver,
+    },
     extras::{FullDeployment, FullPlan},
     pricing::with_rate_if_needed,
+    types::Amount,
 };
 use sublet_base::{text_file, wall};
 use sublet_infra::{MAX_DOCUMENT_BYTES, ReadOptions, Reading};
 use sublet_market::{
-    amount::{format_about, format_duration, format_hourly},
+    amount::{format_duration, format_hourly},
     pricing::{DollarRate, Price},
 };
 
-use super::price_limit;
+use super::{containers::function, price_limit};
 use crate::{
     ask::{confirm, confirm_at_terminal},
     context::{Context, optional},
     findings,
-    output::{facts, note, short, table},
-    values::{self, time},
+    output::{daily, lower_case, note, short},
+    table::{Facts, Table},
+    values::{Id, time},
 };
 
 /// How often is looked at a deployment that somebody watches.
@@ -82,8 +87,8 @@ pub(crate) enum Deploy {
         /// Name of a new or existing deployment.
         name: String,
         /// Machine names, lease ids or id prefixes.
-        #[arg(required = true, value_parser = values::id, value_name = "LEASE")]
-        leases: Vec<String>,
+        #[arg(required = true, value_name = "LEASE")]
+        leases: Vec<Id>,
         /// Skip the confirmation. Without a terminal, nothing is asked.
         #[arg(long, short)]
         yes: bool,
@@ -108,8 +113,8 @@ pub(crate) struct Source {
     max_price: Option<Price>,
 }
 
-fn input(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
+fn input(text: &str) -> anyhow::Result<(String, String)> {
+    let (name, value) = text.split_once('=').context("write it as NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -151,19 +156,17 @@ impl Deploy {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Plan { source } => {
-                let plan: FullPlan = context.client()?.plan(&source.read(context).await?).await?;
-                context.output.print(&plan, planned)
+                context.output.print(&context.client()?.plan(&source.read(context).await?).await?, planned)
             }
             Self::Apply { source, yes, watch } => {
                 apply(context, &source.read(context).await?, yes, watch).await
             }
             Self::Show { name: None, .. } => {
-                let all: Vec<FullDeployment> = context.client()?.deployments().await?;
-                context.output.print(&all, |all| listed(all))
+                context.output.print(&context.client()?.deployments().await?, |all| listed(all))
             }
             Self::Show { name: Some(name), watch, file } => {
                 let client = context.client()?;
-                let found: FullDeployment = client.deployment(&name).await?;
+                let found = client.deployment(&name).await?;
                 if file {
                     return context.output.print(&found, |found| found.document.clone());
                 }
@@ -172,10 +175,10 @@ impl Deploy {
             }
             Self::Destroy { name, yes, watch } => {
                 let client = context.client()?;
-                let found: FullDeployment = client.deployment(&name).await?;
-                note(destroyed(&name, found.groups.iter().flat_map(|group| &group.machines)));
+                let found = client.deployment(&name).await?;
+                note(destroyed(&name, machines(&found)));
                 confirm(yes)?;
-                let ending: FullDeployment = client.destroy_deployment(&name).await?;
+                let ending = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
                 context
                     .output
@@ -197,25 +200,25 @@ fn destroyed<'a>(name: &str, all: impl Iterator<Item = &'a DeployedMachineInfo>)
 }
 
 /// A deployment pays for its machines without an end, so that is quoted.
-async fn import(context: &Context, name: &str, machines: &[String], yes: bool) -> anyhow::Result<()> {
+async fn import(context: &Context, name: &str, named: &[Id], yes: bool) -> anyhow::Result<()> {
     let client = context.client()?;
     let mut leases = Vec::new();
     let mut rate = 0_u64;
-    for machine in machines {
+    for machine in named {
         let id = context.lease_id(machine).await?;
         if !leases.contains(&id) {
             leases.push(id);
             rate = rate.saturating_add(optional(client.lease(id)).await.map_or(0, |lease| lease.rate));
         }
     }
-    note(format_args!(
+    note!(
         "{name} renews and replaces {} machine(s) from your Market balance, which costs {} a day now, until `sublet deploy \
          destroy {name}`",
         leases.len(),
-        format_about(u128::from(rate).saturating_mul(86_400))
-    ));
+        daily(rate, 1)
+    );
     confirm_at_terminal(yes)?;
-    let taken: FullDeployment = client.import_machines(name, &TakeOver { leases }).await?;
+    let taken = client.import_machines(name, &TakeOver { leases }).await?;
     context.output.print(&taken, |taken| taken.document.clone())
 }
 
@@ -227,12 +230,12 @@ pub(crate) async fn apply(
     watch: bool,
 ) -> anyhow::Result<()> {
     let client = context.client()?;
-    let plan: FullPlan = client.plan(document).await?;
+    let plan = client.plan(document).await?;
     note(planned(&plan));
     if !plan.changes.is_empty() || !plan.extras.lost_disks.is_empty() {
         confirm(yes)?;
     }
-    let applied: FullDeployment = client.apply_deployment(document).await?;
+    let applied = client.apply_deployment(document).await?;
     let applied = if watch { follow(&client, applied, is_settled).await? } else { applied };
     context.output.print(&applied, |applied| {
         format!("{}\nfollow it:  sublet deploy show {} --watch", shown(applied), applied.name)
@@ -246,26 +249,22 @@ async fn follow(
     done: impl Fn(&FullDeployment) -> bool,
 ) -> anyhow::Result<FullDeployment> {
     let (mut told, mut trouble) = (last.events.last().cloned(), None);
-    if let Some(event) = &told {
-        note(format!("{}  {}", time(event.at), event.text));
-    }
+    told.iter().map(event_line).for_each(note);
     while !done(&last) {
         tokio::select! {
             _ = tokio::signal::ctrl_c() => break,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
-        let all: Vec<FullDeployment> = client.deployments().await?;
+        let all = client.deployments().await?;
         let Some(now) = all.into_iter().find(|one| one.name == last.name) else { break };
         let known = now
             .events
             .iter()
             .position(|event| Some(event) == told.as_ref())
             .map_or(0, |at| at.saturating_add(1));
-        for event in now.events.iter().skip(known) {
-            note(format!("{}  {}", time(event.at), event.text));
-        }
+        now.events.iter().skip(known).map(event_line).for_each(note);
         if now.trouble != trouble {
-            now.trouble.iter().for_each(|trouble| note(format!("! {trouble}")));
+            now.trouble.iter().for_each(|trouble| note!("! {trouble}"));
             trouble.clone_from(&now.trouble);
         }
         told = now.events.last().cloned();
@@ -292,119 +291,93 @@ fn planned(plan: &FullPlan) -> String {
     lines.extend(
         plan.extras.new_machines.iter().map(|(group, what)| format!("  each new machine of {group}: {what}")),
     );
-    let grown = |group: &sublet_api::deployments::PlannedGroup| {
-        plan.extras.most_machines.get(&group.group).copied().unwrap_or(group.machines)
-    };
-    let rows = plan.groups.iter().map(|group| {
-        let machines = match grown(group) {
+    let grown =
+        |group: &PlannedGroup| plan.extras.most_machines.get(&group.group).copied().unwrap_or(group.machines);
+    let groups = Table::of(&plan.groups)
+        .column("group", |group| &group.group)
+        .column("machines", |group| match grown(group) {
             most if most > group.machines => format!("{}, up to {most}", group.machines),
             _ => group.machines.to_string(),
-        };
-        let cheapest = group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly);
-        vec![group.group.clone(), machines, cheapest, format_hourly(group.most)]
-    });
-    lines.push(table(&["group", "machines", "from, each", "at most"], rows));
+        })
+        .column("from, each", |group| group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly))
+        .column("at most", |group| format_hourly(group.most));
+    lines.push(groups.to_string());
     let (mut now, mut most) = (0_u64, 0_u64);
     for group in &plan.groups {
         now = now.saturating_add(group.cheapest.unwrap_or(group.most).saturating_mul(group.machines.into()));
         most = most.saturating_add(group.most.saturating_mul(grown(group).into()));
     }
-    let day = |rate: u64| format_about(u128::from(rate).saturating_mul(86_400));
-    lines.push(format!("costs {} a day now, at most {}", day(now), day(most)));
-    let budgets = [("a day", plan.budget_per_day), ("in all", plan.budget_total)];
-    let budgets = budgets.iter().filter_map(|(what, budget)| Some(format!("{} {what}", (*budget)?)));
-    let budgets: Vec<String> = budgets.collect();
-    if !budgets.is_empty() {
-        lines.push(format!("budget: {}; never more", budgets.join(", ")));
-    }
+    lines.push(format!("costs {} a day now, at most {}", daily(now, 1), daily(most, 1)));
+    let budgets = function::text::budget(plan.budget_total, plan.budget_per_day);
+    lines.extend(budgets.map(|budgets| format!("budget: {budgets}; never more")));
     lines.extend(plan.groups.iter().filter_map(|group| {
-        Some(format!(
-            "warning: {}: {}",
-            group.group,
-            crate::formats::far_above_market(group.most, group.cheapest?)?
-        ))
+        let far = crate::formats::far_above_market(group.most, group.cheapest?)?;
+        Some(format!("warning: {}: {far}", group.group))
     }));
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.join("\n")
 }
 
-fn state(deployment: &FullDeployment) -> &'static str {
-    match deployment.state {
-        DeploymentState::Running => "running",
-        DeploymentState::Changing => "changing",
-        DeploymentState::Ending => "ending",
-    }
-}
-
 fn listed(all: &[FullDeployment]) -> String {
-    if all.is_empty() {
-        return "no deployments: describe one in a file and run `sublet deploy apply FILE`".into();
-    }
-    let rows = all.iter().map(|one| {
-        let up = one.groups.iter().flat_map(|group| &group.machines).filter(|machine| is_up(machine)).count();
-        let wanted: u32 = one.groups.iter().map(|group| group.wanted).sum();
-        vec![one.name.clone(), state(one).to_owned(), format!("{up}/{wanted}"), one.spent.about()]
-    });
-    table(&["deployment", "state", "machines", "spent and promised"], rows)
+    Table::of(all)
+        .column("deployment", |one| &one.name)
+        .column("state", |one| lower_case(one.state))
+        .column("machines", |one| {
+            let up = machines(one).filter(|machine| machine.state == DeployedMachineState::Up).count();
+            format!("{up}/{}", one.groups.iter().map(|group| group.wanted).sum::<u32>())
+        })
+        .column("spent and promised", |one| one.spent.about())
+        .or("no deployments: describe one in a file and run `sublet deploy apply FILE`")
 }
 
-fn is_up(machine: &DeployedMachineInfo) -> bool {
-    machine.state == DeployedMachineState::Up
+fn machines(deployment: &FullDeployment) -> impl Iterator<Item = &DeployedMachineInfo> {
+    deployment.groups.iter().flat_map(|group| &group.machines)
 }
 
-fn machine_row(machine: &DeployedMachineInfo) -> Vec<String> {
-    let state = match machine.state {
-        DeployedMachineState::Looking => "looking for a provider",
-        DeployedMachineState::Starting => "starting",
-        DeployedMachineState::Up if machine.current => "up",
-        DeployedMachineState::Up => "up, to be replaced",
-        DeployedMachineState::Leaving => "leaving",
-    };
-    let provider = machine.provider.as_ref().map(short).unwrap_or_default();
-    vec![
-        machine.host_name.clone(),
-        state.to_owned(),
-        provider,
-        format_hourly(machine.rate),
-        short(&machine.lease),
-    ]
+fn machine_table(deployment: &FullDeployment) -> Table<&DeployedMachineInfo> {
+    Table::of(machines(deployment))
+        .column("machine", |machine| &machine.host_name)
+        .column("state", |machine| match machine.state {
+            DeployedMachineState::Looking => "looking for a provider",
+            DeployedMachineState::Starting => "starting",
+            DeployedMachineState::Up if machine.current => "up",
+            DeployedMachineState::Up => "up, to be replaced",
+            DeployedMachineState::Leaving => "leaving",
+        })
+        .column("provider", |machine| machine.provider.as_ref().map(short).unwrap_or_default())
+        .column("price", |machine| format_hourly(machine.rate))
+        .column("lease", |machine| short(&machine.lease))
+}
+
+fn event_line(event: &DeploymentEvent) -> String {
+    format!("{}  {}", time(event.at), event.text)
 }
 
 fn shown(deployment: &FullDeployment) -> String {
-    let limit = |budget: Option<sublet_api::types::Amount>| {
-        budget.map(|budget| format!(" of {budget}")).unwrap_or_default()
-    };
-    let mut rows = vec![
-        ("deployment", deployment.name.clone()),
-        ("state", state(deployment).to_owned()),
-        ("today", format!("{}{}", deployment.spent_today.about(), limit(deployment.budget_per_day))),
-        ("in all", format!("{}{}", deployment.spent.about(), limit(deployment.budget_total))),
-    ];
-    for group in &deployment.groups {
-        rows.push((
-            "group",
-            format!("{}: {} machines, from {} to {}", group.group, group.wanted, group.min, group.max),
-        ));
-    }
-    rows.extend(deployment.extras.paid_until.map(|until| {
+    let limit = |budget: Option<Amount>| budget.map(|budget| format!(" of {budget}")).unwrap_or_default();
+    let groups = deployment.groups.iter();
+    let groups =
+        groups.map(|it| format!("{}: {} machines, from {} to {}", it.group, it.wanted, it.min, it.max));
+    let paid_until = deployment.extras.paid_until.map(|until| {
         let left = format_duration(until.saturating_sub(wall::unix_seconds()) / 60 * 60);
-        ("paid until", format!("{}: it runs for {left} without this node", time(until)))
-    }));
-    let all = deployment.groups.iter().flat_map(|group| &group.machines);
-    rows.extend(
-        all.filter_map(|one| Some(("note", format!("{}: {}", one.host_name, one.trouble.as_ref()?)))),
-    );
-    rows.extend(deployment.trouble.clone().map(|trouble| ("problem", trouble)));
+        format!("{}: it runs for {left} without this node", time(until))
+    });
+    let notes =
+        machines(deployment).filter_map(|it| Some(format!("{}: {}", it.host_name, it.trouble.as_ref()?)));
     let outputs = deployment.outputs.iter();
-    rows.extend(outputs.map(|(name, value)| {
-        ("output", format!("{name} = {}", value.as_deref().unwrap_or("not known yet")))
-    }));
-    let machines = deployment.groups.iter().flat_map(|group| &group.machines).map(machine_row);
+    let outputs = outputs.map(|(name, it)| format!("{name} = {}", it.as_deref().unwrap_or("not known yet")));
+    let facts = Facts::of("deployment", &deployment.name)
+        .row("state", lower_case(deployment.state))
+        .row("today", deployment.spent_today.about() + &limit(deployment.budget_per_day))
+        .row("in all", deployment.spent.about() + &limit(deployment.budget_total))
+        .rows("group", groups)
+        .rows("paid until", paid_until)
+        .rows("note", notes)
+        .rows("problem", &deployment.trouble)
+        .rows("output", outputs);
     let skipped = deployment.events.len().saturating_sub(SHOWN_EVENTS);
-    let events =
-        deployment.events.iter().skip(skipped).map(|event| format!("{}  {}", time(event.at), event.text));
-    let machines = table(&["machine", "state", "provider", "price", "lease"], machines);
-    format!("{}\n\n{machines}\n\n{}", facts(&rows), events.collect::<Vec<_>>().join("\n"))
+    let events: Vec<String> = deployment.events.iter().skip(skipped).map(event_line).collect();
+    format!("{facts}\n\n{}\n\n{}", machine_table(deployment), events.join("\n"))
 }
 
 #[cfg(test)]

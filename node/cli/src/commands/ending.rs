@@ -17,17 +17,18 @@ use crate::{
     errors::{Interrupted, Shown},
     formats::Ending,
     offline::{native::Native, stored_leases, unlock::PassphraseArgs},
-    output::{facts, note, short},
+    output::{note, short},
+    table::Facts,
     target::Target,
-    values,
+    values::Id,
 };
 
 /// Which leases end, and who has agreed to what it costs.
 #[derive(Debug, Args)]
 pub(crate) struct End {
     /// Machine names, lease ids or id prefixes. With several, JSON output is a list.
-    #[arg(value_parser = values::id, required = true)]
-    lease: Vec<String>,
+    #[arg(required = true)]
+    lease: Vec<Id>,
     /// Skip the confirmation of what is forfeited.
     #[arg(long, short)]
     yes: bool,
@@ -72,7 +73,7 @@ impl End {
                     texts.push(text);
                 }
                 Err(error) if self.lease.len() == 1 || error.is::<Interrupted>() => return Err(error),
-                Err(error) => note(format_args!("error: {}: {error:#}", one.name)),
+                Err(error) => note!("error: {}: {error:#}", one.name),
             }
         }
         context.output.print(&data, |_| texts.join("\n"))?;
@@ -116,7 +117,7 @@ impl<'a> Planned<'a> {
             });
         }
         let (saved, lost) = target.volumes(context, id, ending).await?;
-        lost.iter().for_each(|warning| note(format_args!("warning: {warning}")));
+        lost.iter().for_each(|warning| note!("warning: {warning}"));
         Ok(Self { name, id, cost, saved, loses_data: !lost.is_empty() })
     }
 
@@ -152,10 +153,9 @@ impl<'a> Planned<'a> {
 }
 
 fn amounts(total: &LeaseTotal) -> String {
-    facts(&[
-        ("cost", format!("{} for {}", total.cost.about(), format_duration(total.billed_seconds))),
-        ("refund", format!("{}, to the buyer's balance in the Market", total.refund.about())),
-    ])
+    Facts::of("cost", format!("{} for {}", total.cost.about(), format_duration(total.billed_seconds)))
+        .row("refund", format!("{}, to the buyer's balance in the Market", total.refund.about()))
+        .to_string()
 }
 
 /// What somebody loses by it.

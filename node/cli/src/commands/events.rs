@@ -1,14 +1,16 @@
 //! `sublet events`
 
-use std::io::{self, ErrorKind};
-
 use anyhow::Context as _;
 use clap::Args;
 use sublet_api::types::{Answers, BidInfo, Event, FreeFunds, LeaseInfo, News};
 use sublet_base::phase::BuyerPhase;
 
 use super::bid_text::decline;
-use crate::{context::Context, output::short, values::time};
+use crate::{
+    context::Context,
+    output::{ignore_closed_pipe, short},
+    values::time,
+};
 
 /// Show what has happened on the running node: bids, declines, leases, money, peers.
 #[derive(Debug, Args)]
@@ -23,11 +25,11 @@ impl Events {
         let client = context.client()?;
         // Followed first, so that nothing gets lost between the two answers.
         let coming = if self.follow { Some(client.events().await?) } else { None };
-        let past: Vec<Event> = client.last_events().await?;
+        let past = client.last_events().await?;
         let Some(mut coming) = coming else {
             return context.output.print(&past, |past| past.iter().map(line).collect::<Vec<_>>().join("\n"));
         };
-        let told: io::Result<()> = async {
+        let written = async {
             for event in &past {
                 context.output.write(event, line)?;
             }
@@ -37,13 +39,8 @@ impl Events {
                 }
             }
             Ok(())
-        }
-        .await;
-        match told {
-            // The reader has seen enough.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            told => told.context("cannot write to stdout"),
-        }
+        };
+        ignore_closed_pipe(written.await).context("cannot write to stdout")
     }
 }
 

@@ -12,7 +12,11 @@ use super::{
     power,
     top_up::TopUp,
 };
-use crate::{context::Context, formats::Ending, values};
+use crate::{
+    context::Context,
+    formats::Ending,
+    values::{Id, LeaseArg},
+};
 
 /// Log in, copy, stop, end.
 #[derive(Debug, Subcommand)]
@@ -20,8 +24,7 @@ pub(crate) enum Everyday {
     /// Log in to a machine, or run a command in its shell.
     Ssh {
         /// Machine name, lease id or id prefix; USER@MACHINE logs in as another user.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The command to run, with its arguments.
         #[arg(trailing_var_arg = true)]
         command: Vec<String>,
@@ -29,8 +32,7 @@ pub(crate) enum Everyday {
     /// Run a command on a machine without shell expansion.
     Exec {
         /// Machine name, lease id or id prefix; USER@MACHINE runs it as another user.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The command to run. Each argument arrives unchanged.
         #[arg(trailing_var_arg = true, required = true)]
         command: Vec<String>,
@@ -50,8 +52,7 @@ pub(crate) enum Everyday {
     /// Forward local ports to a machine, until Ctrl-C.
     Forward {
         /// The machine's name, its lease's id, or a ticket to a port of another account's machine.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// LOCAL:REMOTE, or one number for both; local port 0 takes a free one. For UDP: udp/5353:53.
         #[arg(required = true, value_parser = machine::forward, value_name = "PORTS")]
         ports: Vec<Forward>,
@@ -61,33 +62,20 @@ pub(crate) enum Everyday {
     /// For an ended lease, shows the lines that were kept. Needs no running node.
     Logs {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Keep printing new output, until Ctrl-C.
         #[arg(long, short)]
         follow: bool,
     },
     /// Stop a machine. Its disk is kept, and the lease is still billed.
-    Stop {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Stop(LeaseArg),
     /// Start a machine that was stopped.
-    Start {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Start(LeaseArg),
     /// Reboot a machine.
     ///
     /// The machine is asked to shut down, and is reset if it does not.
     #[command(visible_alias = "restart")]
-    Reboot {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Reboot(LeaseArg),
     /// Pay for more time on a running lease.
     ///
     /// Needs no running node.
@@ -116,9 +104,9 @@ impl Everyday {
             Self::TopUp(top_up) => top_up.run(context).await,
             Self::Migrate(migrate) => migrate.run(context).await,
             Self::Logs { lease, follow } => logs::print(context, &lease, follow).await,
-            Self::Stop { lease } => power::switch(context, &lease, Power::Stop).await,
-            Self::Start { lease } => power::switch(context, &lease, Power::Start).await,
-            Self::Reboot { lease } => power::switch(context, &lease, Power::Reboot).await,
+            Self::Stop(LeaseArg { lease }) => power::switch(context, &lease, Power::Stop).await,
+            Self::Start(LeaseArg { lease }) => power::switch(context, &lease, Power::Start).await,
+            Self::Reboot(LeaseArg { lease }) => power::switch(context, &lease, Power::Reboot).await,
             Self::Close(end) => end.run(context, Ending::Close).await,
         }
     }

@@ -16,10 +16,7 @@ use sublet_api::{
 };
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{amount::format_hourly, reserved::is_nominal};
-use tokio::{
-    signal::unix::{Signal, SignalKind, signal},
-    sync::oneshot,
-};
+use tokio::sync::oneshot;
 
 use super::{
     bid_text::{cancelled, decline, explain, posted, running},
@@ -28,8 +25,10 @@ use super::{
 use crate::{
     ask,
     context::Context,
-    errors::{Interrupted, Refused},
+    errors::{Interrupted, Refused, refuse},
+    ids::called,
     output::{Room, note},
+    signals::Signals,
     values::time,
 };
 
@@ -53,26 +52,6 @@ impl Wait {
     /// This way of waiting if `--wait` was given.
     pub(crate) fn when(self, asked: bool) -> Self {
         if asked { self } else { Self::No }
-    }
-}
-
-/// Ctrl-C and SIGTERM, which from now on do not end the program by themselves.
-pub(crate) struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-impl Signals {
-    pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
-    }
-
-    /// Waits for one; whether somebody pressed Ctrl-C, who may be asked.
-    pub(crate) async fn next(&mut self) -> bool {
-        tokio::select! {
-            _ = self.interrupt.recv() => true,
-            _ = self.terminate.recv() => false,
-        }
     }
 }
 
@@ -105,23 +84,18 @@ pub(crate) async fn post(
 ) -> anyhow::Result<FullBid> {
     // Before the bid is out: from then on an end without a word would be a lie.
     let mut signals = Signals::new()?;
-    let bid: BidInfo = tokio::select! {
-        posted = request => posted?,
-        _ = signals.next() => {
-            let unclear = "the bid may have been posted all the same: see `sublet bid list`";
-            return Err(Interrupted(unclear.into()).into());
-        }
-    };
+    let unclear = "the bid may have been posted all the same: see `sublet bid list`";
+    let bid = signals.or_interrupted(request, unclear).await??;
     if waits == Wait::No {
         return Ok(bid.into());
     }
-    note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
+    note!("bid {}, valid until {}", bid.id, time(bid.valid_until));
     // The answer to a post does not say whether a reservation pays.
     let read = if is_nominal(bid.max_rate) { client.bid(bid.id).await.ok() } else { None };
     let bid = wait(client, read.unwrap_or_else(|| bid.into()), name, waits, &mut signals).await?;
     // The machine is bought, so a failed look at its lease does not fail the command.
     if let Some(state) = client.lease(bid.id).await.ok().and_then(|lease| lease.extras.confidential) {
-        note(format_args!("its report is {}", confidential::describe(state)));
+        note!("its report is {}", confidential::describe(state));
     }
     Ok(bid)
 }
@@ -144,7 +118,7 @@ async fn wait(
             progress.spinner.finish_and_clear();
             let declines: Vec<String> = bid.declines.iter().map(decline).collect();
             let cancelled = cancel(client, bid.id, name).await?;
-            return Err(Refused(format!("no machine: {}; {cancelled}", declines.join("; "))).into());
+            refuse!("no machine: {}; {cancelled}", declines.join("; "));
         }
         if let Some(end) = end(&bid) {
             progress.spinner.finish_and_clear();
@@ -196,7 +170,7 @@ async fn interrupted(
     if can_ask {
         note(goes_on(bid, name));
         eprint!("cancel it? [y/N] ");
-        if is_yes(answer(signals).await) {
+        if ask::is_yes(&answer(signals).await) {
             let cancelled = tokio::select! {
                 done = cancel(client, bid.id, name) => done,
                 // The node does it all the same, and may wait for the chain.
@@ -229,11 +203,6 @@ fn goes_on(bid: &BidInfo, name: Option<&str>) -> String {
     )
 }
 
-/// What a hint calls a confirmed lease: its machine's name, or the first digits of its id.
-pub(crate) fn called(id: B256, name: Option<&str>) -> String {
-    name.map_or_else(|| id.to_string().chars().take("0x12345678".len()).collect(), str::to_owned)
-}
-
 /// Cancels a bid, or ends the lease that it has become meanwhile.
 async fn cancel(client: &ApiClient, id: B256, name: Option<&str>) -> Result<String, ClientError> {
     match client.cancel_bid(id).await {
@@ -255,16 +224,11 @@ pub(super) async fn confirm(yes: bool) -> anyhow::Result<()> {
     }
     let mut signals = Signals::new()?;
     eprint!("continue? [y/N] ");
-    let is_confirmed = is_yes(answer(&mut signals).await);
-    if is_confirmed { Ok(()) } else { Err(Refused("not confirmed: nothing was done".into()).into()) }
+    ask::require_yes(&answer(&mut signals).await)
 }
 
-fn is_yes(answer: Option<String>) -> bool {
-    answer.is_some_and(|answer| matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
-}
-
-/// A line from the terminal; none if another signal comes first.
-async fn answer(signals: &mut Signals) -> Option<String> {
+/// A line from the terminal; an empty one if another signal comes first.
+async fn answer(signals: &mut Signals) -> String {
     let (tell, told) = oneshot::channel();
     // A thread of its own: the runtime would wait for one of its threads until somebody types.
     std::thread::spawn(move || {
@@ -274,8 +238,8 @@ async fn answer(signals: &mut Signals) -> Option<String> {
         }
     });
     tokio::select! {
-        line = told => line.ok(),
-        _ = signals.next() => None,
+        line = told => line.unwrap_or_default(),
+        _ = signals.next() => String::new(),
     }
 }
 

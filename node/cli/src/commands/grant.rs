@@ -1,14 +1,16 @@
 //! `sublet grant`: roles on leases for others.
 
 use alloy_primitives::Address;
+use anyhow::Context as _;
 use clap::Subcommand;
 use sublet_api::types::{Amount, GrantInfo, HoldingInfo, NewGrant};
 use sublet_market::Roles;
 
 use crate::{
     context::Context,
-    output::{note, table},
-    values::{self, time},
+    output::note,
+    table::Table,
+    values::{self, Id, time},
 };
 
 /// Give, list, take back.
@@ -19,8 +21,7 @@ pub(crate) enum GrantCommand {
     /// The roles replace any that the account has, and take effect within one block.
     Add {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The grantee: an organisation, or an account as shown by its `sublet wallet address`.
         #[arg(long, value_name = "ACCOUNT")]
         to: Address,
@@ -40,27 +41,25 @@ pub(crate) enum GrantCommand {
     /// List the grants on a lease, or your roles on other accounts' leases.
     List {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: Option<String>,
+        lease: Option<Id>,
     },
     /// Revoke all of an account's roles on a lease.
     ///
     /// Its connections are closed within one block.
     Revoke {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The account whose roles are revoked.
         account: Address,
     },
 }
 
-fn holding(text: &str) -> Result<HoldingInfo, String> {
+fn holding(text: &str) -> anyhow::Result<HoldingInfo> {
     let read = || {
         let (token, amount) = text.split_once(':')?;
         Some(HoldingInfo { token: token.parse().ok()?, at_least: Amount(amount.parse().ok()?) })
     };
-    read().ok_or_else(|| {
+    read().with_context(|| {
         format!("'{text}' is not a valid condition: give the token's address and a whole number, as 0x…:1")
     })
 }
@@ -72,7 +71,7 @@ impl GrantCommand {
             Self::Add { lease, to: account, role: roles, duration: seconds, holding } => {
                 note("waiting for the chain…");
                 let body = NewGrant { account, roles, seconds, holding };
-                let all: Vec<GrantInfo> = client.add_grant(context.lease_id(&lease).await?, &body).await?;
+                let all = client.add_grant(context.lease_id(&lease).await?, &body).await?;
                 context.output.print(&all, |all| {
                     let id = all.first().map(|one| one.lease.to_string()).unwrap_or_default();
                     let command = if roles.has(Roles::SSH) { "ssh" } else { "lease show" };
@@ -82,17 +81,16 @@ impl GrantCommand {
                 })
             }
             Self::List { lease: Some(lease) } => {
-                let all: Vec<GrantInfo> = client.lease_grants(context.lease_id(&lease).await?).await?;
+                let all = client.lease_grants(context.lease_id(&lease).await?).await?;
                 context.output.print(&all, |all| list(all, |one| one.account.to_string(), "account"))
             }
             Self::List { lease: None } => {
-                let all: Vec<GrantInfo> = client.grants().await?;
+                let all = client.grants().await?;
                 context.output.print(&all, |all| list(all, |one| one.lease.to_string(), "lease"))
             }
             Self::Revoke { lease, account } => {
                 note("waiting for the chain…");
-                let left: Vec<GrantInfo> =
-                    client.revoke_grant(context.lease_id(&lease).await?, account).await?;
+                let left = client.revoke_grant(context.lease_id(&lease).await?, account).await?;
                 context
                     .output
                     .print(&left, |_| format!("{account} has no roles of its own on this lease any more"))
@@ -102,17 +100,15 @@ impl GrantCommand {
 }
 
 fn list(all: &[GrantInfo], name: impl Fn(&GrantInfo) -> String, heading: &str) -> String {
-    if all.is_empty() {
-        return "no grants: a lease's buyer makes one with `sublet grant add LEASE --to ACCOUNT`".into();
-    }
-    let row = |one: &GrantInfo| {
-        let until = match one.until {
+    let condition = |held: HoldingInfo| format!("has {} of {}", held.at_least.0, held.token);
+    Table::of(all)
+        .column(heading, name)
+        .column("roles", |one| one.roles)
+        .column("until", |one| match one.until {
             Some(until) if one.over => format!("over since {}", time(until)),
             Some(until) => time(until),
             None => "the lease's end".to_owned(),
-        };
-        let condition = one.holding.map(|held| format!("has {} of {}", held.at_least.0, held.token));
-        vec![name(one), one.roles.to_string(), until, condition.unwrap_or_default()]
-    };
-    table(&[heading, "roles", "until", "only while holding"], all.iter().map(row))
+        })
+        .column("only while holding", |one| one.holding.map(condition).unwrap_or_default())
+        .or("no grants: a lease's buyer makes one with `sublet grant add LEASE --to ACCOUNT`")
 }

@@ -24,9 +24,10 @@ use super::{
 use crate::{
     context::{Context, optional},
     formats::{Ending, bond_to_buyer},
-    output::{Output, facts, price_paid, table},
+    output::{Output, lower_case, price_paid},
+    table::{Facts, Table},
     target::Leases,
-    values::{self, time},
+    values::{self, Id, LeaseArg, time},
 };
 
 /// Running and past leases.
@@ -38,19 +39,14 @@ pub(crate) enum Lease {
     /// Show a lease: its machine, addresses, cost and events.
     Show {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Show the machine's resource usage instead: the host's counters for a provider, the guest's for a buyer. Needs a
         /// running node.
         #[arg(long)]
         usage: bool,
     },
     /// Show the attested uptime of a machine with an uptime promise, slot by slot.
-    Uptime {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Uptime(LeaseArg),
     #[command(flatten)]
     Everyday(Everyday),
     #[command(flatten)]
@@ -64,8 +60,7 @@ pub(crate) enum Lease {
     /// Connect stdin and stdout to a port of a machine, for `ssh -o ProxyCommand`.
     Connect {
         /// The machine's name, its lease's id, or a ticket to a port of another account's machine.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// A TCP port: 22, or one that was named by --port when the machine was rented.
         #[arg(default_value_t = SSH_PORT, value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
@@ -76,8 +71,7 @@ pub(crate) enum Lease {
     /// cannot be revived after its end. An ended lease can be isolated too, which bars its disk.
     Isolate {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Reconnect it.
         #[arg(long)]
         undo: bool,
@@ -96,13 +90,11 @@ impl Lease {
             Self::List(which) => which.run(context).await,
             Self::Show { lease, usage: true } => {
                 let id = Leases::open(context).await?.find(&lease).await?.id;
-                let usage: Usage = context.client()?.usage(id).await?;
-                context.output.print(&usage, used)
+                context.output.print(&context.client()?.usage(id).await?, used)
             }
-            Self::Uptime { lease } => {
+            Self::Uptime(LeaseArg { lease }) => {
                 let id = context.lease_id(&lease).await?;
-                let found: LeaseUptime = context.client()?.uptime(id).await?;
-                context.output.print(&found, uptime)
+                context.output.print(&context.client()?.uptime(id).await?, uptime)
             }
             Self::Show { lease, usage: false } => {
                 let leases = Leases::open(context).await?;
@@ -118,13 +110,10 @@ impl Lease {
             Self::Connect { lease, port } => machine::connect(context, &lease, port).await,
             Self::Isolate { lease, undo } => {
                 let id = context.lease_id(&lease).await?;
-                let now: Isolation = context.client()?.isolate(id, &Isolation { isolated: !undo }).await?;
-                context.output.print(&now, |now| {
-                    if now.isolated {
-                        "isolated: the machine has no network, and its disk cannot be revived".to_owned()
-                    } else {
-                        "the isolation is lifted".to_owned()
-                    }
+                let now = context.client()?.isolate(id, &Isolation { isolated: !undo }).await?;
+                context.output.print(&now, |now| match now.isolated {
+                    true => "isolated: the machine has no network, and its disk cannot be revived",
+                    false => "the isolation is lifted",
                 })
             }
             Self::Revive(revive) => revive.run(context).await,
@@ -147,27 +136,24 @@ fn uptime(found: &LeaseUptime) -> String {
         Some(false) => '-',
         None => '?',
     };
-    facts(&[
-        ("promised", terms.clone()),
-        ("probed since", since),
-        ("attested uptime", Uptime::from(found.uptime).to_string()),
-        ("credited slots", found.credited.to_string()),
-        ("slots", found.slots.iter().map(sign).collect()),
-    ])
+    Facts::of("promised", terms)
+        .row("probed since", since)
+        .row("attested uptime", Uptime::from(found.uptime))
+        .row("credited slots", found.credited)
+        .row("slots", found.slots.iter().map(sign).collect::<String>())
+        .to_string()
 }
 
-pub(crate) fn used(usage: &Usage) -> String {
-    let (read, written) = (usage.disk_read_bytes, usage.disk_written_bytes);
-    let (received, sent) = (usage.net_received_bytes, usage.net_sent_bytes);
-    facts(&[
-        ("processor time", format!("{}.{:03} s", usage.cpu_ms / 1000, usage.cpu_ms % 1000)),
-        ("memory now", format!("{} MiB", usage.memory_bytes >> 20)),
-        ("disk now", format!("{} MiB", usage.disk_bytes >> 20)),
-        ("disk, read", format!("{read} bytes in {} requests", usage.disk_reads)),
-        ("disk, written", format!("{written} bytes in {} requests", usage.disk_writes)),
-        ("network, received", format!("{received} bytes in {} packets", usage.net_received_packets)),
-        ("network, sent", format!("{sent} bytes in {} packets", usage.net_sent_packets)),
-    ])
+pub(crate) fn used(usage: &Usage) -> Facts {
+    let requests = |bytes: u64, count: u64| format!("{bytes} bytes in {count} requests");
+    let packets = |bytes: u64, count: u64| format!("{bytes} bytes in {count} packets");
+    Facts::of("processor time", format!("{}.{:03} s", usage.cpu_ms / 1000, usage.cpu_ms % 1000))
+        .row("memory now", format!("{} MiB", usage.memory_bytes >> 20))
+        .row("disk now", format!("{} MiB", usage.disk_bytes >> 20))
+        .row("disk, read", requests(usage.disk_read_bytes, usage.disk_reads))
+        .row("disk, written", requests(usage.disk_written_bytes, usage.disk_writes))
+        .row("network, received", packets(usage.net_received_bytes, usage.net_received_packets))
+        .row("network, sent", packets(usage.net_sent_bytes, usage.net_sent_packets))
 }
 
 /// The provider knows which ports it publishes. For people, they are shown if it answers at once.
@@ -184,77 +170,70 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     let notice = |seconds: u32| format!("after a notice of {}", format_duration(seconds.into()));
     let addresses = extras.addresses.iter().cloned();
     let addresses = addresses.chain(published.iter().map(|one| format!("{} (port {})", one.at, one.port)));
-    let mut rows = vec![
-        ("id", lease.id.to_string()),
-        ("name", lease.name.clone().unwrap_or_default()),
-        ("role", if lease.role == Role::Buyer { "buyer" } else { "provider" }.to_owned()),
-        ("state", state_text(lease)),
-        ("size", extras.size.as_ref().map(values::describe).unwrap_or_default()),
-        ("image", extras.image.clone().unwrap_or_default()),
-        ("region", lease.region.clone().unwrap_or_default()),
-        ("confidential", extras.confidential.map(confidential::describe).unwrap_or_default().to_owned()),
-        ("interruptible", extras.notice.map(notice).unwrap_or_default()),
-        ("addresses", addresses.collect::<Vec<_>>().join(", ")),
-        ("private address", extras.private_address.map(|address| address.to_string()).unwrap_or_default()),
-        ("open ports", values::port_list(&lease.ports, &lease.udp_ports)),
-        ("buyer", lease.buyer.to_string()),
-        ("provider", format!("{} {}", short_name(lease.provider), lease.provider)),
-        ("price", price_paid(lease.rate, lease.is_reserved())),
-        ("bond", lease.bond.about()),
-    ];
-    rows.retain(|(_, value)| !value.is_empty());
-    if values::is_storage(lease) {
-        rows.retain(|(name, _)| *name != "open ports");
-        rows.extend(lease.labels.get("volume").map(|name| ("storage of", name.clone())));
-    }
-    if lease.state == LeaseState::Opened {
-        let deadline = lease.events.iter().find_map(|logged| match logged.event {
-            MarketEvent::LeaseOpened { activate_by, .. } => Some(time(u64::from(activate_by))),
-            _ => None,
-        });
-        rows.extend(deadline.map(|at| ("must start by", format!("{at}, or everything is refunded"))));
-    }
-    if lease.started_at > 0 {
-        rows.push(("billing since", time(lease.started_at)));
-        rows.push((
-            "metered",
-            format!("{}, {}", format_duration(lease.metered_seconds), lease.metered.about()),
-        ));
-        rows.push(("funded until", time(lease.funded_until)));
-    }
-    rows.extend(lease.granted.map(|roles| ("your roles", roles.to_string())));
-    rows.extend(lease.instance.clone().map(|instance| ("instance", instance)));
-    rows.extend(
-        lease.access.as_ref().map(|a| ("reached at", format!("{}@{} port {}", a.user, a.host, a.port))),
-    );
-    rows.extend(lease.relayed.then(|| ("connection", machine::RELAYED.to_owned())));
-    rows.extend(lease.ending.clone().map(|ending| ("ending", ending)));
-    rows.extend(lease.warning.clone().map(|warning| ("warning", warning)));
-    rows.extend(lease.trouble.clone().map(|trouble| ("last error", trouble)));
-    rows.extend(ending(lease));
-    let events = lease.events.iter().map(|e| {
-        vec![time(e.timestamp), e.event.name().to_owned(), format!("block {}", e.block), e.tx.to_string()]
+    let is_storage = values::is_storage(lease);
+    let has_started = lease.started_at > 0;
+    let deadline = lease.events.iter().find_map(|logged| match logged.event {
+        MarketEvent::LeaseOpened { activate_by, .. } if lease.state == LeaseState::Opened => {
+            Some(format!("{}, or everything is refunded", time(activate_by.into())))
+        }
+        _ => None,
     });
-    let text = format!("{}\n\n{}", facts(&rows), table(&["time", "event", "block", "transaction"], events));
+    let metered = format!("{}, {}", format_duration(lease.metered_seconds), lease.metered.about());
+    let facts = Facts::of("id", lease.id)
+        .rows("name", &lease.name)
+        .row("role", lower_case(lease.role))
+        .row("state", state_text(lease))
+        .rows("size", extras.size.as_ref().map(values::describe))
+        .rows("image", &extras.image)
+        .rows("region", &lease.region)
+        .rows("confidential", extras.confidential.map(confidential::describe))
+        .rows("interruptible", extras.notice.map(notice))
+        .row("addresses", addresses.collect::<Vec<_>>().join(", "))
+        .rows("private address", extras.private_address)
+        .rows("open ports", (!is_storage).then(|| values::port_list(&lease.ports, &lease.udp_ports)))
+        .row("buyer", lease.buyer)
+        .row("provider", format!("{} {}", short_name(lease.provider), lease.provider))
+        .row("price", price_paid(lease.rate, lease.is_reserved()))
+        .row("bond", lease.bond.about())
+        .sparse()
+        .rows("storage of", lease.labels.get("volume").filter(|_| is_storage))
+        .rows("must start by", deadline)
+        .rows("billing since", has_started.then(|| time(lease.started_at)))
+        .rows("metered", has_started.then_some(metered))
+        .rows("funded until", has_started.then(|| time(lease.funded_until)))
+        .rows("your roles", lease.granted)
+        .rows("instance", &lease.instance)
+        .rows(
+            "reached at",
+            lease.access.as_ref().map(|at| format!("{}@{} port {}", at.user, at.host, at.port)),
+        )
+        .rows("connection", lease.relayed.then_some(machine::RELAYED))
+        .rows("ending", &lease.ending)
+        .rows("warning", &lease.warning)
+        .rows("last error", &lease.trouble);
+    let events = Table::of(&lease.events)
+        .column("time", |logged| time(logged.timestamp))
+        .column("event", |logged| logged.event.name())
+        .column("block", |logged| format!("block {}", logged.block))
+        .column("transaction", |logged| logged.tx);
+    let text = format!("{}\n\n{events}", with_ending(facts, lease));
     if lease.console.is_empty() {
         return text;
     }
     format!("{text}\n\nlast console lines\n{}", lease.console.join("\n"))
 }
 
-/// Who was paid what, once the lease has ended.
-fn ending(lease: &FullLease) -> Vec<(&'static str, String)> {
-    let mut rows = Vec::new();
-    if let Some((end, why)) = lease.ended.as_ref().zip(end_text(lease)) {
-        rows.push(("ended", format!("{why} at {}", time(end.at))));
-        rows.push(("paid to the provider", end.paid.about()));
-        rows.push(("fee, burned", end.fee.about()));
-        rows.push(("forfeited, burned", end.burned.about()));
-        rows.push(("refunded", end.refunded.about()));
-        rows.push(("bond to the provider", end.bond_to_provider.about()));
-        let to_buyer: u128 = lease.events.iter().map(|e| bond_to_buyer(&e.event, lease.bond.0)).sum();
-        rows.extend((to_buyer > 0).then(|| ("bond to the buyer", Amount(to_buyer).about())));
-        rows.push(("penalty of the buyer", end.penalty.about()));
-    }
-    rows
+/// Adds who was paid what, once the lease has ended.
+fn with_ending(facts: Facts, lease: &FullLease) -> Facts {
+    let Some((end, why)) = lease.ended.as_ref().zip(end_text(lease)) else { return facts };
+    let to_buyer: u128 = lease.events.iter().map(|e| bond_to_buyer(&e.event, lease.bond.0)).sum();
+    facts
+        .row("ended", format!("{why} at {}", time(end.at)))
+        .row("paid to the provider", end.paid.about())
+        .row("fee, burned", end.fee.about())
+        .row("forfeited, burned", end.burned.about())
+        .row("refunded", end.refunded.about())
+        .row("bond to the provider", end.bond_to_provider.about())
+        .rows("bond to the buyer", (to_buyer > 0).then(|| Amount(to_buyer).about()))
+        .row("penalty of the buyer", end.penalty.about())
 }

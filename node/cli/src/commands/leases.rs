@@ -11,7 +11,7 @@ use sublet_api::{
 use sublet_base::wall;
 use sublet_market::{
     LeaseState,
-    amount::{format_about, format_duration},
+    amount::format_duration,
     manifest::{is_own, split_image},
 };
 
@@ -19,7 +19,8 @@ use super::provider;
 use crate::{
     context::Context,
     ids,
-    output::{Column, Room, fitted_sparse, short},
+    output::{Room, hourly, lower_case, or_empty},
+    table::Table,
     target::Leases,
     values,
 };
@@ -143,13 +144,9 @@ impl Which {
     }
 
     fn of(&self, mut leases: Vec<FullLease>) -> Vec<FullLease> {
-        let is_side = |lease: &LeaseInfo| match self.role {
-            None => true,
-            Some(Side::Buyer) => lease.role == Role::Buyer,
-            Some(Side::Provider) => lease.role == Role::Provider,
-        };
+        let role = self.role.map(|side| if side == Side::Buyer { Role::Buyer } else { Role::Provider });
         leases.retain(|lease| {
-            is_side(lease)
+            role.is_none_or(|role| lease.role == role)
                 && (self.state.is_empty() || state(lease).is_some_and(|state| self.state.contains(&state)))
         });
         match self.sort {
@@ -163,53 +160,36 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 12] = [
-    ("id", 0),
-    ("name", 1),
-    ("state", 0),
-    ("size", 3),
-    ("image", 5),
-    ("region", 6),
-    ("price", 2),
-    ("paid for", 4),
-    ("cost", 7),
-    ("private address", 8),
-    ("role", 9),
-    ("with", 10),
-];
-
 pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
     let now = wall::unix_seconds();
-    let ids = ids::listed(leases.iter().map(|lease| lease.id), room.is_wide());
-    let rows = leases.iter().zip(&ids).map(|(lease, id)| {
-        let (role, other) = match lease.role {
-            Role::Buyer => ("buyer", provider::label(lease.provider, room)),
-            Role::Provider => {
-                ("provider", if room.is_wide() { lease.buyer.to_string() } else { short(&lease.buyer) })
-            }
-        };
-        let (left, extras) = (lease.funded_until.saturating_sub(now), &lease.extras);
-        let image =
-            extras.image.as_deref().map(|image| if is_own(image) { "custom" } else { split_image(image).0 });
-        vec![
-            id.clone(),
-            lease.name.clone().unwrap_or_default(),
-            end_text(lease).unwrap_or_else(|| state_text(lease)),
-            extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
-            image.unwrap_or_default().to_owned(),
-            lease.region.clone().unwrap_or_default(),
-            crate::output::hourly(lease.rate, lease.is_reserved()),
-            if lease.ended.is_some() || left == 0 { String::new() } else { roughly(left) },
-            format_about(lease.metered.0),
-            extras.private_address.map(|address| address.to_string()).unwrap_or_default(),
-            role.into(),
-            other,
-        ]
-    });
-    let mut lines = vec![fitted_sparse(room, &COLUMNS, rows.collect())];
+    let id = ids::listed(leases.iter().map(|lease| lease.id), room);
+    let table = Table::within(room, leases)
+        .column("id", |lease| id(lease.id))
+        .optional("name", 1, |lease| lease.name.clone().unwrap_or_default())
+        .column("state", |lease| end_text(lease).unwrap_or_else(|| state_text(lease)))
+        .optional("size", 3, |lease| lease.extras.size.map(|it| values::size(&it, room)).unwrap_or_default())
+        .optional("image", 5, |lease| match lease.extras.image.as_deref() {
+            Some(image) if is_own(image) => "custom",
+            image => image.map_or("", |image| split_image(image).0),
+        })
+        .optional("region", 6, |lease| lease.region.clone().unwrap_or_default())
+        .optional("price", 2, |lease| hourly(lease.rate, lease.is_reserved()))
+        .optional("paid for", 4, |lease| match lease.funded_until.saturating_sub(now) {
+            left if left > 0 && lease.ended.is_none() => roughly(left),
+            _ => String::new(),
+        })
+        .optional("cost", 7, |lease| lease.metered.about())
+        .optional("private address", 8, |lease| or_empty(lease.extras.private_address))
+        .optional("role", 9, |lease| lower_case(lease.role))
+        .optional("with", 10, |lease| match lease.role {
+            Role::Buyer => provider::label(lease.provider, room),
+            Role::Provider => room.hex(lease.buyer),
+        });
+    let mut lines = vec![table.sparse().to_string()];
     // URLs are too long for a column.
-    for (lease, id) in leases.iter().zip(&ids) {
-        let name = lease.name.as_ref().unwrap_or(id);
+    for lease in leases {
+        let id = id(lease.id);
+        let name = lease.name.as_ref().unwrap_or(&id);
         lines.extend(lease.extras.addresses.iter().map(|url| format!("{name} is served at {url}")));
         let is_emulated = lease.extras.confidential == Some(Confidentiality::Emulated);
         lines.extend(is_emulated.then(|| format!("{name} is not confidential: its report is emulated")));

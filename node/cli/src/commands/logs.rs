@@ -7,7 +7,11 @@ use sublet_api::types::{Console, Role};
 use sublet_market::LeaseState;
 
 use crate::{
-    context::Context, errors::Refused, offline::console_log::ask_provider, output::note, target::Leases,
+    context::Context,
+    errors::refuse,
+    offline::console_log::ask_provider,
+    output::{ignore_closed_pipe, note},
+    target::Leases,
 };
 
 /// Between two looks at a console that is followed: each asks the provider's node.
@@ -24,15 +28,12 @@ pub(crate) async fn print(context: &Context, lease: &str, follow: bool) -> anyho
     let client = context.client()?;
     loop {
         tokio::time::sleep(FOLLOW).await;
-        let now: Console = client.console_log(id).await?;
+        let now = client.console_log(id).await?;
         let lines = new_lines(&shown.lines, &now.lines).to_vec();
         shown = now;
         if !lines.is_empty() {
-            let printed = context.output.write(&Console { lines }, |console| console.lines.join("\n"));
-            match printed {
-                // The reader has seen enough.
-                Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
-                printed => printed?,
+            if let Err(error) = context.output.write(&Console { lines }, |console| console.lines.join("\n")) {
+                return Ok(ignore_closed_pipe(Err(error))?);
             }
         } else if client.lease(id).await.is_ok_and(|lease| lease.ended.is_some()) {
             note("the lease has ended");
@@ -61,15 +62,10 @@ async fn console(context: &Context, id: B256) -> anyhow::Result<Console> {
         return Ok(Console { lines: lease.console });
     }
     if lease.role == Role::Provider {
-        let why =
-            "the console of a machine of this home is read by its node: start it with `sublet node run`";
-        return Err(Refused(why.into()).into());
+        refuse!("the console of a machine of this home is read by its node: start it with `sublet node run`");
     }
     if lease.state == LeaseState::Ended {
-        return Err(Refused(format!(
-            "no console lines of the lease {id} were kept, and its machine is gone"
-        ))
-        .into());
+        refuse!("no console lines of the lease {id} were kept, and its machine is gone");
     }
     note("asking the provider's node…");
     Ok(Console { lines: ask_provider(context, stored, id).await? })

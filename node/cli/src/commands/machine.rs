@@ -5,7 +5,6 @@ mod login;
 pub(crate) mod starting;
 
 use std::{
-    io::Read as _,
     net::{Ipv4Addr, SocketAddr},
     os::unix::process::CommandExt as _,
     process::Command,
@@ -24,7 +23,6 @@ use sublet_market::{Access, LeaseState, Ticket, limits::SSH_PORT};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, copy_bidirectional},
     net::{TcpListener, TcpStream, UdpSocket},
-    sync::mpsc,
     task::JoinSet,
 };
 
@@ -33,11 +31,14 @@ use super::{
     forward_limits::{ACCEPT_PAUSE, MOST_FORWARDED},
     udp,
 };
-use crate::{context::Context, errors::Refused, ids, output::note, target::Leases, values};
-
-/// What is read of stdin at a time, and how much of it waits.
-const CHUNK_BYTES: usize = 64 * 1_024;
-const CHUNKS: usize = 4;
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    ids,
+    output::note,
+    target::Leases,
+    terminal, values,
+};
 
 /// What a slow or broken connection may come from.
 pub(crate) const RELAYED: &str =
@@ -53,14 +54,14 @@ pub(crate) struct Forward {
 
 /// `8080:80`, `80` for the same port, `0.0.0.0:8080:80` to listen for others too; local port 0 takes a free one. With
 /// `udp/` before it or `/udp` after it, UDP ports.
-pub(crate) fn forward(text: &str) -> Result<Forward, String> {
+pub(crate) fn forward(text: &str) -> anyhow::Result<Forward> {
     let wrong =
         || format!("'{text}' names no ports: expected LOCAL:REMOTE, for example 8080:80 or udp/5353:53");
     let (is_udp, ports) = values::udp_ports(text).map_or((false, text), |ports| (true, ports));
     let (local, remote) = ports.rsplit_once(':').unwrap_or((ports, ports));
-    let remote = remote.parse::<u16>().ok().filter(|port| *port > 0).ok_or_else(wrong)?;
+    let remote = remote.parse::<u16>().ok().filter(|port| *port > 0).with_context(wrong)?;
     let on_loopback = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let local = local.parse().map(on_loopback).or_else(|_| local.parse()).map_err(|_| wrong())?;
+    let local = local.parse().map(on_loopback).or_else(|_| local.parse()).ok().with_context(wrong)?;
     Ok(Forward { is_udp, local, remote })
 }
 
@@ -68,9 +69,9 @@ pub(crate) fn forward(text: &str) -> Result<Forward, String> {
 fn access(lease: &LeaseInfo) -> Result<&Access, Refused> {
     match (&lease.access, lease.role) {
         (Some(access), Role::Buyer) => Ok(access),
-        (_, Role::Provider) => Err(Refused("only the buyer of a lease may log in to its machine".into())),
+        (_, Role::Provider) => refuse!("only the buyer of a lease may log in to its machine"),
         (None, Role::Buyer) if values::is_storage(lease) => {
-            Err(Refused("this is a lease of storage, which has no machine: see `sublet volume list`".into()))
+            refuse!("this is a lease of storage, which has no machine: see `sublet volume list`")
         }
         (None, Role::Buyer) => {
             let stopped = lease.warning.as_ref().filter(|_| lease.stopped);
@@ -81,7 +82,7 @@ fn access(lease: &LeaseInfo) -> Result<&Access, Refused> {
                 }
                 _ => format!("the lease is {}", lease.state),
             };
-            Err(Refused(format!("the machine cannot be reached: {why}")))
+            refuse!("the machine cannot be reached: {why}")
         }
     }
 }
@@ -130,7 +131,7 @@ async fn way(client: &ApiClient, text: &str) -> anyhow::Result<Way> {
 
 fn say_if_relayed(lease: &LeaseInfo) {
     if lease.relayed {
-        note(format_args!("the connection goes {RELAYED}"));
+        note!("the connection goes {RELAYED}");
     }
 }
 
@@ -140,7 +141,7 @@ impl Way {
         match self {
             Self::Lease(lease) => Ok(*lease),
             Self::Ticket(_) => {
-                Err(Refused("a ticket leads to a TCP port, and to nothing else".into()).into())
+                refuse!("a ticket leads to a TCP port, and to nothing else")
             }
         }
     }
@@ -177,7 +178,7 @@ pub(crate) async fn connect(context: &Context, lease: &str, port: u16) -> anyhow
 async fn pipe(machine: impl AsyncRead + AsyncWrite) -> anyhow::Result<()> {
     let (mut from, mut to) = tokio::io::split(machine);
     let up = async {
-        let mut stdin = stdin();
+        let mut stdin = terminal::stdin();
         while let Some(chunk) = stdin.recv().await {
             if to.write_all(&chunk).await.is_err() {
                 break;
@@ -196,20 +197,6 @@ async fn pipe(machine: impl AsyncRead + AsyncWrite) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What comes on stdin, read by a thread of its own: the runtime would wait for one of its threads until somebody types.
-pub(super) fn stdin() -> mpsc::Receiver<Vec<u8>> {
-    let (tell, told) = mpsc::channel(CHUNKS);
-    std::thread::spawn(move || {
-        let mut chunk = vec![0; CHUNK_BYTES];
-        while let Ok(read @ 1..) = std::io::stdin().read(&mut chunk) {
-            if tell.blocking_send(chunk[..read].to_vec()).is_err() {
-                return;
-            }
-        }
-    });
-    told
-}
-
 /// Lets ports of this host lead to ports of a machine, until this command is ended.
 pub(crate) async fn forward_all(context: &Context, lease: &str, ports: &[Forward]) -> anyhow::Result<()> {
     let client = context.client()?;
@@ -226,7 +213,7 @@ pub(crate) async fn forward_all(context: &Context, lease: &str, ports: &[Forward
             Ok(_) => {}
             // The service may start later.
             Err(ClientError::Refused(no)) if no.code == "unavailable" => {
-                note(format_args!("port {remote}: {}; forwarding it all the same", no.error));
+                note!("port {remote}: {}; forwarding it all the same", no.error);
             }
             Err(error) => return Err(error).with_context(|| format!("port {remote}")),
         }
@@ -291,7 +278,7 @@ async fn visit(client: &ApiClient, machine: &Way, port: u16, mut visitor: TcpStr
         Ok(mut machine) => {
             let _ = copy_bidirectional(&mut visitor, &mut machine).await;
         }
-        Err(error) => note(format_args!("port {port}: {error}")),
+        Err(error) => note!("port {port}: {error}"),
     }
 }
 
@@ -309,13 +296,13 @@ mod tests {
             ("0.0.0.0:8080:80", "0.0.0.0:8080", 80),
             ("[::1]:8080:80", "[::1]:8080", 80),
         ] {
-            assert_eq!(parsed(text), Ok((local.to_owned(), remote)), "{text}");
+            assert_eq!(parsed(text).unwrap(), (local.to_owned(), remote), "{text}");
         }
-        assert_eq!(parsed("udp/5353:53"), Ok(("127.0.0.1:5353".to_owned(), 53)));
-        assert_eq!(forward("5353:53/udp"), forward("udp/5353:53"));
+        assert_eq!(parsed("udp/5353:53").unwrap(), ("127.0.0.1:5353".to_owned(), 53));
+        assert_eq!(forward("5353:53/udp").unwrap(), forward("udp/5353:53").unwrap());
         assert!(forward("udp/53").unwrap().is_udp && !forward("53").unwrap().is_udp);
         for wrong in ["", "0", "8080:", ":80", "8080:0", "8080:99999", "host:8080:80", "udp/", "udp/53/udp"] {
-            assert!(parsed(wrong).unwrap_err().contains("8080:80"), "{wrong}");
+            assert!(parsed(wrong).unwrap_err().to_string().contains("8080:80"), "{wrong}");
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     context::{Context, optional},
     ids,
     output::{Output, Room, code, note},
-    values,
+    values::{self, Id},
 };
 
 /// How often a new bid is polled for its provider.
@@ -32,8 +32,7 @@ const POLL: Duration = Duration::from_millis(100);
 #[derive(Debug, Args)]
 pub(crate) struct Migrate {
     /// Machine name, lease id or id prefix.
-    #[arg(value_parser = values::id)]
-    lease: String,
+    lease: Id,
     /// The destination provider's address; by default the best other provider.
     #[arg(long, value_parser = values::provider, value_name = "ADDRESS")]
     to: Option<Address>,
@@ -75,7 +74,7 @@ impl Migrate {
             note(self.describe(old.rate, max_rate.unwrap_or(old.max_rate)));
             let now = old.rate.filter(|_| !old.is_reserved());
             let far = max_rate.zip(now).and_then(|(limit, now)| crate::formats::far_above_market(limit, now));
-            far.iter().for_each(|doubt| note(format_args!("  warning: {doubt}")));
+            far.iter().for_each(|doubt| note!("  warning: {doubt}"));
             confirm_at_terminal(self.yes)?;
         }
         // Until it has arrived, the name means the old lease.
@@ -98,7 +97,7 @@ impl Migrate {
             return context.output.print(&bid.base, posted);
         }
         // The name follows the machine, and the id does not.
-        let name = Some(self.lease.as_str()).filter(|text| !ids::is_prefix(text, id));
+        let name = Some(&*self.lease).filter(|text| !ids::is_prefix(text, id));
         // A provider without ingress refuses the question.
         let ports: Vec<PublishedPort> = client.ports(bid.id).await.unwrap_or_default();
         context.output.print(&bid, |bid| {
@@ -127,13 +126,13 @@ impl Migrate {
         check: &FullBidCheck,
     ) -> anyhow::Result<()> {
         quote::can_deposit(context, &client.wallet().await?.base, check.missing.0).await?;
-        note(format_args!(
+        note!(
             "  moves {} from the wallet into the Market first, as the new lease is paid before the old one is refunded",
             check.missing.about()
-        ));
+        );
         quote::print_extras(check);
         follow::confirm(self.yes).await?;
-        quote::deposit(client, check.missing).await
+        quote::deposit(client, check.missing.0).await
     }
 }
 

@@ -13,9 +13,10 @@ use sublet_market::Token;
 use crate::{
     ask::confirm,
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
     offline::{native::Native, unlock::PassphraseArgs},
-    output::{facts, note, short},
+    output::{note, short},
+    table::Facts,
     target::Target,
 };
 
@@ -52,7 +53,7 @@ impl Target {
 /// Says what a relayer took, if one has sent a transaction.
 pub(crate) fn note_relay_fee(sent: &[FullTransaction]) {
     for relayed in sent.iter().filter_map(|tx| tx.extras.relayed) {
-        note(format_args!("a peer has sent it for {}, because the wallet has no gas", relayed.fee.about()));
+        note!("a peer has sent it for {}, because the wallet has no gas", relayed.fee.about());
     }
 }
 
@@ -78,22 +79,9 @@ pub(crate) async fn make(context: &Context, passphrase: &PassphraseArgs, change:
     if matches!(change, Move::Deposit(_))
         && let Ok(Err(notice)) = context.deployment().map(|deployment| deployment.require_current())
     {
-        note(format_args!("note: a deposit here only pays for top-ups: {notice}"));
+        note!("note: a deposit here only pays for top-ups: {notice}");
     }
     carry_out(context, &Target::open(context, passphrase).await?, change).await
-}
-
-/// Sends tokens away, which nobody calls back.
-pub(crate) async fn send(
-    context: &Context,
-    passphrase: &PassphraseArgs,
-    to: Address,
-    amount: u128,
-    yes: bool,
-) -> anyhow::Result<()> {
-    note(format_args!("sending {} to {to}; this cannot be undone", Amount(amount)));
-    confirm(yes)?;
-    make(context, passphrase, Move::Send { to, amount }).await
 }
 
 /// Takes tokens out of the Market, all that are free without an `amount`; says before which offers that silences.
@@ -111,7 +99,7 @@ pub(crate) async fn withdraw(
     // Without a node nothing is on offer.
     if let Target::Node(client) = &target {
         let wallet: Wallet = client.wallet().await?.base;
-        let offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
+        let offers = client.offers(&OffersWanted::default()).await?;
         if let Some(silenced) = silenced(&wallet, &offers, amount) {
             note(silenced);
             confirm(yes)?;
@@ -125,11 +113,11 @@ fn all_free(wallet: &Wallet) -> Result<u128, Refused> {
     let reserved = wallet.reserved.unwrap_or_default();
     let token = Token::adopted();
     match token.base_units(token.coins(wallet.free.0.saturating_sub(reserved.0))) {
-        0 if reserved.0 > 0 => Err(Refused(format!(
+        0 if reserved.0 > 0 => refuse!(
             "all {} that are free in the Market are reserved for bids and accepts: cancel the bids, or wait",
             wallet.free.about()
-        ))),
-        0 => Err(Refused("nothing is free in the Market: running leases hold it until they end".into())),
+        ),
+        0 => refuse!("nothing is free in the Market: running leases hold it until they end"),
         amount => Ok(amount),
     }
 }
@@ -188,19 +176,20 @@ async fn full_holdings(context: &Context) -> anyhow::Result<FullWallet> {
 pub(crate) async fn balance(context: &Context) -> anyhow::Result<()> {
     let (wallet, native) = (full_holdings(context).await?, Native::of(context));
     context.output.print(&wallet, |wallet| {
-        let mut rows = vec![("address", wallet.address.to_string())];
-        if let Some(operator) = &wallet.operator {
+        let operator = wallet.operator.as_ref().map(|operator| {
             let word = if operator.approved { "approved" } else { "NOT approved by the address" };
-            rows.push(("operator key", format!("{} ({word})", operator.key)));
-        }
-        rows.extend([("wallet", wallet.wallet.about()), ("free in the Market", free(wallet))]);
-        rows.extend(wallet.extras.for_validators.map(|amount| {
-            let back = wallet.extras.for_validators_until.map(crate::values::time);
-            let back = back.unwrap_or_else(|| "a day after the last lease with an uptime promise".to_owned());
-            ("for validators", format!("{}; back in the wallet: {back}", amount.about()))
-        }));
-        rows.extend([("gas", native.format(wallet.gas_wei.0)), ("points", wallet.points.to_string())]);
-        facts(&rows)
+            format!("{} ({word})", operator.key)
+        });
+        let back = wallet.extras.for_validators_until.map(crate::values::time);
+        let back = back.as_deref().unwrap_or("a day after the last lease with an uptime promise");
+        let for_validators = wallet.extras.for_validators.map(Amount::about);
+        Facts::of("address", wallet.address)
+            .rows("operator key", operator)
+            .row("wallet", wallet.wallet.about())
+            .row("free in the Market", free(wallet))
+            .rows("for validators", for_validators.map(|it| format!("{it}; back in the wallet: {back}")))
+            .row("gas", native.format(wallet.gas_wei.0))
+            .row("points", wallet.points)
     })
 }
 
@@ -215,16 +204,12 @@ fn free(wallet: &types::Wallet) -> String {
 
 /// Prints whether a key may act for the wallet's account.
 pub(crate) async fn operator(context: &Context, key: Address) -> anyhow::Result<()> {
-    let operator: types::Operator = match context.node_if_running().await? {
+    let operator = match context.node_if_running().await? {
         Some(client) => client.operator(key).await?,
-        None => {
-            let approved = Box::pin(context.is_operator_on_chain(key)).await?;
-            types::Operator { key, approved }
-        }
+        None => types::Operator { key, approved: Box::pin(context.is_operator_on_chain(key)).await? },
     };
     context.output.print(&operator, |operator| {
-        let word = if operator.approved { "yes" } else { "no" };
-        facts(&[("key", operator.key.to_string()), ("approved", word.to_owned())])
+        Facts::of("key", operator.key).row("approved", if operator.approved { "yes" } else { "no" })
     })
 }
 

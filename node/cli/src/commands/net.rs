@@ -5,7 +5,8 @@ use sublet_api::nets::{CreateNet, NetInfo};
 
 use crate::{
     context::Context,
-    output::{short, table},
+    output::{or_empty, short},
+    table::Table,
 };
 
 /// `sublet net …`
@@ -32,7 +33,7 @@ impl NetCommand {
         let client = context.client()?;
         match self {
             Self::Create { name } => {
-                let net: NetInfo = client.create_net(&CreateNet { name }).await?;
+                let net = client.create_net(&CreateNet { name }).await?;
                 context.output.print(&net, |net| {
                     format!(
                         "the network {} has the addresses {}\nadd a machine:  sublet rent --net {} --name web1",
@@ -40,10 +41,7 @@ impl NetCommand {
                     )
                 })
             }
-            Self::List => {
-                let nets: Vec<NetInfo> = client.nets().await?;
-                context.output.print(&nets, |nets| list(nets))
-            }
+            Self::List => context.output.print(&client.nets().await?, |nets| list(nets)),
             Self::Delete { name } => {
                 let done = client.delete_net(&name).await?;
                 context.output.print(&done, |_| format!("the network {name} is deleted"))
@@ -53,22 +51,20 @@ impl NetCommand {
 }
 
 fn list(nets: &[NetInfo]) -> String {
-    if nets.is_empty() {
-        return "no networks yet: see `sublet net create`".into();
-    }
+    // A network without machines has a row of its own.
     let rows = nets.iter().flat_map(|net| {
-        let machines = net.machines.iter().map(move |machine| {
-            let state = match (&machine.trouble, machine.connected) {
-                (_, true) => "connected",
-                (Some(trouble), false) => trouble.as_str(),
-                (None, false) => "not connected yet",
-            };
-            let address = machine.address.to_string();
-            vec![net.name.clone(), machine.name.clone(), address, short(&machine.lease), state.to_owned()]
-        });
-        let empty =
-            vec![net.name.clone(), String::new(), net.subnet.clone(), String::new(), "no machines".into()];
-        machines.chain(net.machines.is_empty().then_some(empty))
+        let machines = net.machines.iter().map(Some).chain(net.machines.is_empty().then_some(None));
+        machines.map(move |machine| (net, machine))
     });
-    table(&["network", "machine", "address", "lease", "state"], rows)
+    Table::of(rows)
+        .column("network", |(net, _)| &net.name)
+        .column("machine", |(_, machine)| or_empty(machine.map(|it| &it.name)))
+        .column("address", |(net, machine)| machine.map_or(net.subnet.clone(), |it| it.address.to_string()))
+        .column("lease", |(_, machine)| or_empty(machine.map(|it| short(&it.lease))))
+        .column("state", |(_, machine)| match machine {
+            None => "no machines",
+            Some(machine) if machine.connected => "connected",
+            Some(machine) => machine.trouble.as_deref().unwrap_or("not connected yet"),
+        })
+        .or("no networks yet: see `sublet net create`")
 }

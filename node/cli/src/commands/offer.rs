@@ -1,5 +1,6 @@
 //! `sublet offer`
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand, builder::ArgPredicate};
 use sublet_api::{pricing::OfferRequest, types::TrialInfo};
 use sublet_market::{OfferTerms, interruptible, offer_policy::OfferPolicy, sla::SlaTerms, storage};
@@ -111,9 +112,9 @@ pub(crate) struct Post {
     yes: bool,
 }
 
-fn notice(text: &str) -> Result<u32, String> {
+fn notice(text: &str) -> anyhow::Result<u32> {
     let seconds = Some(values::duration(text)?).filter(|seconds| interruptible::NOTICES.contains(seconds));
-    seconds.ok_or_else(|| "a notice lasts from 1m to 1d, for example 2m".to_owned())
+    seconds.context("a notice lasts from 1m to 1d, for example 2m")
 }
 
 impl Post {
@@ -168,7 +169,7 @@ impl Offer {
                 let client = context.client()?;
                 let series = whole(&client, series, false).await?;
                 eprintln!("the provider is booting a unit and running a short test…");
-                let tried: TrialInfo = client.try_offer(&series).await?;
+                let tried = client.try_offer(&series).await?;
                 context.output.print(&tried, proof)?;
                 anyhow::ensure!(tried.proven, "the unit is not what is offered");
                 Ok(())

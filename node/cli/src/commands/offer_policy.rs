@@ -18,7 +18,7 @@ pub(super) enum Asked {
 }
 
 /// `9/h`, `0.05USD/h` or `auto`.
-pub(super) fn asked(text: &str) -> Result<Asked, String> {
+pub(super) fn asked(text: &str) -> anyhow::Result<Asked> {
     if text.eq_ignore_ascii_case("auto") { Ok(Asked::Auto) } else { price(text).map(Asked::Fixed) }
 }
 

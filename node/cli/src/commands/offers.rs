@@ -22,7 +22,8 @@ use super::{dollars, offer_text::details, price_limit, provider, provider_record
 use crate::{
     context::{Context, optional},
     ids,
-    output::{Column, Output, Room, fitted_sparse},
+    output::{Output, Room, or_empty},
+    table::Table,
     values,
 };
 
@@ -123,67 +124,34 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 14] = [
-    ("series", 3),
-    ("provider", 2),
-    ("size", 0),
-    ("price", 0),
-    ("dollars", 2),
-    ("notice", 1),
-    ("a month", 10),
-    ("images", 7),
-    ("units", 8),
-    ("paid", 4),
-    ("uptime", 6),
-    ("failed", 5),
-    ("region", 9),
-    ("traits", 11),
-];
-
 /// Offers of providers without a record have no paid time and no failures.
 pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]) -> String {
-    let rows = offers.iter().map(|offer| {
-        let record = records.iter().find(|record| record.address == offer.provider);
-        let price = offer.terms.price_per_second;
-        let monthly = format_monthly(price);
-        vec![
-            series(offer, room).to_owned(),
-            if offer.mine { "me".into() } else { provider::label(offer.provider, room) },
-            values::size(&offer.terms.unit, room),
-            if offer.terms.unit == sublet_market::storage::UNIT {
-                monthly.clone()
-            } else {
-                format_hourly(price)
-            },
-            in_dollars(offer).unwrap_or_default(),
-            notice_of(&offer.terms.traits).map(|notice| format_duration(notice.into())).unwrap_or_default(),
-            monthly.split_once('/').map_or(monthly.clone(), |(amount, _)| amount.to_owned()),
-            offer
-                .terms
-                .traits
-                .iter()
-                .filter_map(|one| one.strip_prefix("image="))
-                .collect::<Vec<_>>()
-                .join(" "),
-            offer.terms.units.to_string(),
-            record.map(|record| hours(record.paid_seconds)).unwrap_or_default(),
-            Uptime::from(offer.uptime).percent().map(|percent| format!("{percent}%")).unwrap_or_default(),
-            record.map(|record| format!("{}/{}", record.failures(), record.leases)).unwrap_or_default(),
-            regions_of(&offer.terms.traits).next().unwrap_or_default().to_owned(),
-            offer.terms.traits.iter().collect::<Vec<_>>().join(" "),
-        ]
-    });
     // Below the table, where they take no column's place. They name their offers by the series.
     let remarks: String = offers
         .iter()
         .filter_map(|offer| Some(format!("\n{}: {}", series(offer, room), remark(offer)?)))
         .collect();
-    let columns = COLUMNS.map(|column| match column {
-        ("series", _) if !remarks.is_empty() => ("series", 0),
-        other => other,
-    });
+    let record = |offer: &FullOffer| records.iter().find(|record| record.address == offer.provider);
+    let table = Table::within(room, offers)
+        .optional("series", if remarks.is_empty() { 3 } else { 0 }, |it| series(it, room))
+        .optional("provider", 2, |it| if it.mine { "me".into() } else { provider::label(it.provider, room) })
+        .column("size", |it| values::size(&it.terms.unit, room))
+        .column("price", |it| match it.terms.price_per_second {
+            price if it.terms.unit == sublet_market::storage::UNIT => format_monthly(price),
+            price => format_hourly(price),
+        })
+        .optional("dollars", 2, |it| or_empty(in_dollars(it)))
+        .optional("notice", 1, |it| or_empty(notice_of(&it.terms.traits).map(u64::from).map(format_duration)))
+        .optional("a month", 10, |it| or_empty(format_monthly(it.terms.price_per_second).split('/').next()))
+        .optional("images", 7, |it| values::images(&it.terms.traits).join(" "))
+        .optional("units", 8, |it| it.terms.units)
+        .optional("paid", 4, |it| or_empty(record(it).map(|record| hours(record.paid_seconds))))
+        .optional("uptime", 6, |it| or_empty(Uptime::from(it.uptime).percent().map(|up| format!("{up}%"))))
+        .optional("failed", 5, |it| or_empty(record(it).map(|of| format!("{}/{}", of.failures(), of.leases))))
+        .optional("region", 9, |it| or_empty(regions_of(&it.terms.traits).next()))
+        .optional("traits", 11, |it| it.terms.traits.iter().collect::<Vec<_>>().join(" "));
     let separator = if remarks.is_empty() { "" } else { "\n" };
-    format!("{}{separator}{remarks}", fitted_sparse(room, &columns, rows.collect()))
+    format!("{}{separator}{remarks}", table.sparse())
 }
 
 fn series(offer: &OfferInfo, room: Room) -> &str {

@@ -1,11 +1,17 @@
 //! `sublet lease open-port|close-port`
 
+use anyhow::ensure;
 use clap::{Args, Subcommand};
 use sublet_api::types::{ChangePorts, PortLists};
 use sublet_market::{limits::SSH_PORT, ports::PortSet};
 
 use super::address::warn_of_address;
-use crate::{context::Context, output::note, target::Leases, values};
+use crate::{
+    context::Context,
+    output::note,
+    target::Leases,
+    values::{self, Id},
+};
 
 /// Changes of a machine's ports.
 #[derive(Debug, Subcommand)]
@@ -23,17 +29,17 @@ pub(crate) enum OpenPorts {
 #[derive(Debug, Args)]
 pub(crate) struct Named {
     /// Machine name, lease id or id prefix.
-    #[arg(value_parser = values::id)]
-    lease: String,
+    lease: Id,
     /// Ports, such as 8080 or 53/udp.
     #[arg(required = true, value_parser = port, value_name = "PORT")]
     ports: Vec<values::OpenPort>,
 }
 
-fn port(text: &str) -> Result<values::OpenPort, String> {
+fn port(text: &str) -> anyhow::Result<values::OpenPort> {
     let port = values::port(text)?;
     let (tcp, udp) = values::ports(&[port]);
-    if tcp.is_empty() && udp.is_empty() { Err(format!("port {SSH_PORT} is always open")) } else { Ok(port) }
+    ensure!(!tcp.is_empty() || !udp.is_empty(), "port {SSH_PORT} is always open");
+    Ok(port)
 }
 
 impl OpenPorts {
@@ -48,8 +54,8 @@ impl OpenPorts {
         let before = client.lease(id).await?;
         let open = client.change_ports(id, &change).await?;
         let unknown = PortSet::from(&change.close).without(&PortSet::new(&before.ports, &before.udp_ports));
-        unknown.tcp.iter().for_each(|port| note(format_args!("warning: port {port}/tcp was not open")));
-        unknown.udp.iter().for_each(|port| note(format_args!("warning: port {port}/udp was not open")));
+        unknown.tcp.iter().for_each(|port| note!("warning: port {port}/tcp was not open"));
+        unknown.udp.iter().for_each(|port| note!("warning: port {port}/udp was not open"));
         for port in change.close.tcp {
             warn_of_address(&client, id, port).await;
         }

@@ -6,7 +6,8 @@ use sublet_api::types::{NewCouncil, OrganisationInfo, SetMember};
 
 use crate::{
     context::Context,
-    output::{facts, note, table},
+    output::note,
+    table::{Facts, Table},
 };
 
 /// Make, list, change.
@@ -82,12 +83,10 @@ impl Org {
                 return context.output.print(&made, |made| made.organisation.to_string());
             }
             Self::List => {
-                let all: Vec<OrganisationInfo> = client.organisations().await?;
+                let all = client.organisations().await?;
                 return context.output.print(&all, |all| {
-                    let row = |one: &OrganisationInfo| {
-                        vec![one.organisation.to_string(), one.members.len().to_string()]
-                    };
-                    table(&["organisation", "members"], all.iter().map(row))
+                    let table = Table::of(all).column("organisation", |one| one.organisation);
+                    table.column("members", |one| one.members.len()).to_string()
                 });
             }
             Self::Show { organisation } => client.organisation(organisation).await?,
@@ -104,15 +103,11 @@ impl Org {
                 [] => "none".to_owned(),
                 all => all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
             };
-            let decides = match shown.signers.as_slice() {
-                [] => ("owner", shown.owner.to_string()),
-                signers => ("signers", format!("{} of {}", shown.needed, list(signers))),
-            };
-            facts(&[
-                ("organisation", shown.organisation.to_string()),
-                decides,
-                ("members", list(&shown.members)),
-            ])
+            let has_signers = !shown.signers.is_empty();
+            Facts::of("organisation", shown.organisation)
+                .rows("owner", (!has_signers).then_some(shown.owner))
+                .rows("signers", has_signers.then(|| format!("{} of {}", shown.needed, list(&shown.signers))))
+                .row("members", list(&shown.members))
         })
     }
 }

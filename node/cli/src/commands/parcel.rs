@@ -63,7 +63,7 @@ async fn receive(
         }
         bytes => bytes?,
     };
-    note(format_args!("{} MiB are on their way…", bytes.div_ceil(1 << 20)));
+    note!("{} MiB are on their way…", bytes.div_ceil(1 << 20));
     let (mut chunk, mut left) = (vec![0; CHUNK_BYTES], bytes);
     while left > 0 {
         let most = usize::try_from(left).unwrap_or(usize::MAX).min(chunk.len());
@@ -178,7 +178,7 @@ impl Parcel {
         }
         let mut provider = client.connect_to(id, "snapshots").await?;
         transfer::begin_upload(&mut provider, self.bytes).await?;
-        note(format_args!("sending {} MiB…", self.bytes.div_ceil(1 << 20)));
+        note!("sending {} MiB…", self.bytes.div_ceil(1 << 20));
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {
             let read =

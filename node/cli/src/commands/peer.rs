@@ -4,11 +4,7 @@ use clap::Subcommand;
 use sublet_api::types::PartnerInfo;
 use sublet_base::history::Outcome;
 
-use crate::{
-    context::Context,
-    output::{short, table},
-    values::time,
-};
+use crate::{context::Context, output::short, table::Table, values::time};
 
 /// `sublet peer …`
 #[derive(Debug, Subcommand)]
@@ -21,38 +17,26 @@ pub(crate) enum Peer {
 
 impl Peer {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        match self {
-            Self::History => {
-                let partners: Vec<PartnerInfo> = context.client()?.peer_history().await?;
-                context.output.print(&partners, |partners| list(partners))
-            }
-        }
+        let Self::History = self;
+        context.output.print(&context.client()?.peer_history().await?, |partners| list(partners))
     }
 }
 
 fn list(partners: &[PartnerInfo]) -> String {
-    if partners.is_empty() {
-        return "no counterparties yet: they are recorded at the first ask, accept or lease".into();
+    let mut table = Table::of(partners)
+        .column("account", |info| short(&info.partner.account))
+        .column("node", |info| short(&info.partner.node))
+        .column("role", |info| info.partner.role.as_str())
+        .column("last seen", |info| time(info.partner.last_seen()));
+    let headings = ["worked", "unanswered", "not settled", "never came", "closed", "rejected"];
+    for (heading, outcome) in headings.into_iter().zip(Outcome::ALL) {
+        table = table.column(heading, |info| info.partner.seen.get(&outcome).map_or(0, |count| count.times));
     }
-    let rows = partners.iter().map(|info| {
-        let partner = &info.partner;
-        let times = |outcome| partner.seen.get(&outcome).map_or(0, |count| count.times).to_string();
-        let then = match (info.asked_later, info.declined_until) {
+    table
+        .column("", |info| match (info.asked_later, info.declined_until) {
             (true, _) => "asked after others".into(),
             (_, 0) => String::new(),
             (_, until) => format!("declined until {}", time(until)),
-        };
-        let mut row = vec![
-            short(&partner.account),
-            short(&partner.node),
-            partner.role.as_str().into(),
-            time(partner.last_seen()),
-        ];
-        row.extend(Outcome::ALL.map(times));
-        row.push(then);
-        row
-    });
-    let outcomes = ["worked", "unanswered", "not settled", "never came", "closed", "rejected"];
-    let columns = [&["account", "node", "role", "last seen"][..], &outcomes, &[""]].concat();
-    table(&columns, rows)
+        })
+        .or("no counterparties yet: they are recorded at the first ask, accept or lease")
 }

@@ -8,9 +8,10 @@ use sublet_market::PublishedPort;
 use super::address::warn_of_address;
 use crate::{
     context::Context,
-    output::{note, table},
+    output::note,
+    table::Table,
     target::Leases,
-    values::{self, time},
+    values::{self, Id, LeaseArg, time},
 };
 
 /// Ports of a machine for others.
@@ -21,8 +22,7 @@ pub(crate) enum Ports {
     /// Prints a ticket that only that node can use.
     Share {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// TCP port 22, or an open TCP port.
         #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
@@ -34,16 +34,11 @@ pub(crate) enum Ports {
         duration: Option<u32>,
     },
     /// List a machine's valid tickets.
-    Shares {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Shares(LeaseArg),
     /// Revoke a ticket and close its connections.
     Unshare {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The ticket's id, as shown by `sublet lease shares`.
         ticket: String,
     },
@@ -52,8 +47,7 @@ pub(crate) enum Ports {
     /// Uses a provider with the trait `ingress=tcp`, and prints HOST:PORT. Without a port, lists the published ports.
     Publish {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// An open TCP port.
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         port: Option<u16>,
@@ -66,8 +60,7 @@ pub(crate) enum Ports {
     /// Stop publishing a machine's port.
     Unpublish {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The machine's port.
         port: u16,
     },
@@ -77,7 +70,7 @@ impl Ports {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
         let (Self::Share { lease, .. }
-        | Self::Shares { lease }
+        | Self::Shares(LeaseArg { lease })
         | Self::Unshare { lease, .. }
         | Self::Publish { lease, .. }
         | Self::Unpublish { lease, .. }) = &self;
@@ -85,26 +78,26 @@ impl Ports {
         match self {
             Self::Share { lease, port, to, duration: seconds } => {
                 let body = NewTicket { port, to, seconds };
-                let given: TicketInfo = client.create_ticket(id, &body).await?;
-                context.output.print(&given, |given| given.ticket.clone())?;
-                note(format_args!(
+                let given = client.create_ticket(id, &body).await?;
+                context.output.print(&given, |given| &given.ticket)?;
+                note!(
                     "the other node reaches the port with `sublet lease forward TICKET 8080:{port}`; withdraw the ticket with \
                      `sublet lease unshare {lease} {}`",
                     given.id
-                ));
+                );
                 Ok(())
             }
-            Self::Shares { .. } => context.output.print(&client.tickets(id).await?, |all| list(all)),
+            Self::Shares(_) => context.output.print(&client.tickets(id).await?, |all| list(all)),
             Self::Unshare { ticket, .. } => {
                 let port = client.tickets(id).await?.iter().find(|one| one.id == ticket).map(|one| one.port);
-                let left: Vec<TicketInfo> = client.revoke_ticket(id, &ticket).await?;
+                let left = client.revoke_ticket(id, &ticket).await?;
                 if let Some(port) = port {
                     warn_of_address(&client, id, port).await;
                 }
                 context.output.print(&left, |_| "the ticket is revoked".to_owned())
             }
             Self::Publish { port: Some(port), http, .. } => {
-                let all: Vec<PublishedPort> = client.publish_port(id, &PublishPort { port, http }).await?;
+                let all = client.publish_port(id, &PublishPort { port, http }).await?;
                 let is_new = |one: &&PublishedPort| one.port == port && one.at.contains("://") == http;
                 context
                     .output
@@ -114,7 +107,7 @@ impl Ports {
                 context.output.print(&client.ports(id).await?, |all| published(all))
             }
             Self::Unpublish { port, .. } => {
-                let left: Vec<PublishedPort> = client.unpublish_port(id, port).await?;
+                let left = client.unpublish_port(id, port).await?;
                 warn_of_address(&client, id, port).await;
                 context.output.print(&left, |_| format!("port {port} is not published any more"))
             }
@@ -123,19 +116,15 @@ impl Ports {
 }
 
 fn list(all: &[TicketInfo]) -> String {
-    if all.is_empty() {
-        return "no tickets: make one with `sublet lease share LEASE --port 80 --to NODE`".into();
-    }
-    let row = |one: &TicketInfo| {
-        let until = one.until.map_or_else(|| "the lease's end".to_owned(), time);
-        vec![one.id.clone(), one.port.to_string(), one.to.to_string(), until]
-    };
-    table(&["id", "port", "to", "until"], all.iter().map(row))
+    Table::of(all)
+        .column("id", |one| &one.id)
+        .column("port", |one| one.port)
+        .column("to", |one| one.to)
+        .column("until", |one| one.until.map_or_else(|| "the lease's end".to_owned(), time))
+        .or("no tickets: make one with `sublet lease share LEASE --port 80 --to NODE`")
 }
 
 fn published(all: &[PublishedPort]) -> String {
-    if all.is_empty() {
-        return "no port is published: publish one with `sublet lease publish LEASE 80`".into();
-    }
-    table(&["port", "reached at"], all.iter().map(|one| vec![one.port.to_string(), one.at.clone()]))
+    let table = Table::of(all).column("port", |one| one.port).column("reached at", |one| &one.at);
+    table.or("no port is published: publish one with `sublet lease publish LEASE 80`")
 }

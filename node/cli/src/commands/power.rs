@@ -17,26 +17,22 @@ use crate::{
     ask::confirm,
     context::Context,
     offline::host,
-    output::{note, price_paid, table},
+    output::{note, price_paid},
+    table::Table,
     target::Leases,
     terminal,
-    values::{self, time},
+    values::{Id, LeaseArg, time},
 };
 
 /// Power and snapshots of a machine.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Machine {
     /// Attach to a machine's serial console. Ctrl-] detaches.
-    Console {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    Console(LeaseArg),
     /// Take a snapshot of a machine's disk, as `sublet snapshot create` does.
     Snapshot {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The snapshot's name: a-z, 0-9, `-`, `_` and `.`; by default made from the time.
         #[arg(long)]
         name: Option<String>,
@@ -46,7 +42,7 @@ pub(crate) enum Machine {
 impl Machine {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            Self::Console { lease } => {
+            Self::Console(LeaseArg { lease }) => {
                 let lease = Leases::open(context).await?.find(&lease).await?;
                 let console = console(context, &lease).await?;
                 note("connected; Ctrl-] ends the session, Return may show where it stands");
@@ -85,8 +81,7 @@ pub(crate) enum Snapshots {
     /// Take a snapshot of a running machine's disk.
     Create {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The snapshot's name: a-z, 0-9, `-`, `_` and `.`; by default made from the time.
         name: Option<String>,
         /// The name, as `lease snapshot` takes it.
@@ -95,16 +90,11 @@ pub(crate) enum Snapshots {
     },
     /// List a machine's snapshots, the oldest first.
     #[command(visible_alias = "ls")]
-    List {
-        /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
-    },
+    List(LeaseArg),
     /// Restore a snapshot. Everything written since is lost, and the machine reboots.
     Restore {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The snapshot.
         name: String,
         /// Skip the confirmation.
@@ -116,8 +106,7 @@ pub(crate) enum Snapshots {
     /// `sublet rent --from-snapshot FILE` starts it at any provider that has a build of its image.
     Download {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The snapshot.
         name: String,
         /// The new file; by default the snapshot's name with `.snapshot`.
@@ -132,8 +121,7 @@ pub(crate) enum Snapshots {
     /// Its current disk and its snapshots are lost, and it reboots.
     Upload {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The file.
         file: PathBuf,
         /// Skip the confirmation.
@@ -144,8 +132,7 @@ pub(crate) enum Snapshots {
     #[command(visible_alias = "rm")]
     Delete {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The snapshot.
         name: String,
     },
@@ -155,7 +142,7 @@ impl Snapshots {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Create { lease, name, name_flag } => create(context, &lease, name.or(name_flag)).await,
-            Self::List { lease } => {
+            Self::List(LeaseArg { lease }) => {
                 let id = context.lease_id(&lease).await?;
                 let client = context.client()?;
                 let all: Vec<Snapshot> = explained(&client, id, &lease, client.snapshots(id)).await?;
@@ -163,7 +150,7 @@ impl Snapshots {
             }
             Self::Restore { lease, name, yes } => {
                 let id = context.lease_id(&lease).await?;
-                note(format!("what the machine has written since {name} will be lost"));
+                note!("what the machine has written since {name} will be lost");
                 confirm(yes)?;
                 note("restoring the disk…");
                 let client = context.client()?;
@@ -197,10 +184,8 @@ impl Snapshots {
 }
 
 fn list(lease: &str, all: &[Snapshot]) -> String {
-    if all.is_empty() {
-        return format!("no snapshots yet: take one with `sublet snapshot create {lease}`");
-    }
-    table(&["name", "taken"], all.iter().map(|one| vec![one.name.clone(), time(one.taken_at)]))
+    let table = Table::of(all).column("name", |one| &one.name).column("taken", |one| time(one.taken_at));
+    table.or(format!("no snapshots yet: take one with `sublet snapshot create {lease}`"))
 }
 
 /// Stops, starts or reboots a machine.

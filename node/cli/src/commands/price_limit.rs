@@ -10,10 +10,10 @@ use sublet_market::{
 use crate::{context::Context, errors::Refused, output::note, values};
 
 /// `9/h`, `9 CTK/h`, `0.05USD/h` or `$0.05/h`.
-pub(crate) fn parse(text: &str) -> Result<Price, String> {
+pub(crate) fn parse(text: &str) -> anyhow::Result<Price> {
     values::rate(text).map(Price::PerSecond).or_else(|not_tokens| match text.parse::<Price>() {
-        Err(PriceError::NotTokenPrice(_)) => Err(not_tokens),
-        read => read.map_err(|error| error.to_string()),
+        Err(PriceError::NotTokenPrice(_)) => Err(not_tokens.into()),
+        read => Ok(read?),
     })
 }
 
@@ -23,7 +23,7 @@ pub(crate) async fn in_tokens(context: &Context, limit: Price) -> anyhow::Result
         return Ok(rate);
     }
     let rate = convert(limit, &context.client()?.price_feed().await?)?;
-    note(format_args!("{limit} is {} now; the limit is kept in tokens", format_hourly(rate)));
+    note!("{limit} is {} now; the limit is kept in tokens", format_hourly(rate));
     Ok(rate)
 }
 

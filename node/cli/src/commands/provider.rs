@@ -11,7 +11,8 @@ use crate::{
     context::Context,
     errors::Shown,
     offline::host,
-    output::{Column, Room, fitted, note, short},
+    output::{Room, note, short},
+    table::Table,
     values::time,
 };
 
@@ -59,7 +60,7 @@ impl Provider {
             Self::Drain { wait } => drain(context, wait).await,
             Self::Reclaim(reclaim) => reclaim.run(context).await,
             Self::Resume => {
-                let drain: FullDrain = context.client()?.stop_drain().await?;
+                let drain = context.client()?.stop_drain().await?;
                 context.output.print(&drain, |_| "this host sells again".to_owned())
             }
             Self::Aws(command) => Box::pin(command.run(context)).await,
@@ -124,8 +125,6 @@ fn progress(shown: &[RemainingMachine], now: &[RemainingMachine]) -> Vec<String>
         .collect()
 }
 
-const COLUMNS: [Column; 4] = [("lease", 0), ("paid until", 1), ("buyer waits until", 0), ("state", 2)];
-
 fn needs_node(drain: &FullDrain) -> bool {
     drain.extras.obligations.iter().any(|one| one.needs_node)
 }
@@ -153,21 +152,25 @@ fn left(room: Room, drain: &FullDrain) -> String {
         return "this host sells nothing more, and no machine is left: it can be restarted. `sublet provider resume` sells again"
             .to_owned();
     }
-    let rows = machines.iter().map(|machine| {
-        let id = machine.lease.to_string();
-        let until = if machine.paid_until == 0 { String::new() } else { time(machine.paid_until) };
-        let waits = drain
-            .extras
-            .waits_until
-            .get(&machine.lease)
-            .map_or_else(|| "no notice".to_owned(), |until| time(*until));
-        vec![if room.is_wide() { id } else { short(&id) }, until, waits, machine.state.clone()]
-    });
+    let table = Table::within(room, machines)
+        .column("lease", |one| room.hex(one.lease))
+        .optional(
+            "paid until",
+            1,
+            |one| if one.paid_until == 0 { String::new() } else { time(one.paid_until) },
+        )
+        .column("buyer waits until", |one| {
+            drain
+                .extras
+                .waits_until
+                .get(&one.lease)
+                .map_or_else(|| "no notice".to_owned(), |until| time(*until))
+        })
+        .optional("state", 2, |one| &one.state);
     format!(
-        "{}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
+        "{table}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
          machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond.\nBuyers of storage \
-         move their copies by themselves: --wait waits for that",
-        fitted(room, &COLUMNS, rows.collect())
+         move their copies by themselves: --wait waits for that"
     )
 }
 

@@ -8,7 +8,12 @@ use sublet_api::{
 };
 use sublet_market::sla::Uptime;
 
-use crate::{context::Context, errors::Refused, output::facts, values::time};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    table::Facts,
+    values::time,
+};
 
 pub(super) async fn show(context: &Context, text: &str) -> anyhow::Result<()> {
     let client = context.client()?;
@@ -35,12 +40,12 @@ fn named(name: &str, mut sellers: Vec<Address>) -> Result<Address, Refused> {
     sellers.dedup();
     match sellers[..] {
         [address] => Ok(address),
-        [] => Err(Refused(format!(
+        [] => refuse!(
             "'{name}' is neither an address nor the name of a provider with an offer: see `sublet offer list --wide`"
-        ))),
+        ),
         _ => {
             let all = sellers.iter().map(Address::to_string).collect::<Vec<_>>().join(", ");
-            Err(Refused(format!("several providers match {name}: give one of {all}")))
+            refuse!("several providers match {name}: give one of {all}")
         }
     }
 }
@@ -54,27 +59,21 @@ pub(super) fn hours(seconds: u64) -> String {
     }
 }
 
-fn describe(profile: &ProviderProfile) -> String {
+fn describe(profile: &ProviderProfile) -> Facts {
     let ProviderProfile { leases, running, buyers, never_started, rejected, given_up, .. } = profile;
     let uptime = Uptime::from(profile.uptime);
     let uptime =
         if uptime.slots == 0 { "none attested".to_owned() } else { format!("{uptime} slots in 30 days") };
-    let failures = profile.failures();
-    let mut rows = vec![
-        ("name", profile.name.clone()),
-        ("address", profile.address.to_string()),
-        ("paid time", hours(profile.paid_seconds)),
-        ("leases", format!("{leases}, {running} running")),
-        ("buyers", buyers.to_string()),
-        (
-            "failures",
-            format!("{failures}: {never_started} never started, {rejected} rejected, {given_up} given up"),
-        ),
-        ("uptime", uptime),
-        ("points", profile.points.to_string()),
-    ];
-    rows.extend(profile.counted_since.map(|since| ("counted since", time(since))));
-    facts(&rows)
+    let causes = format!("{never_started} never started, {rejected} rejected, {given_up} given up");
+    Facts::of("name", &profile.name)
+        .row("address", profile.address)
+        .row("paid time", hours(profile.paid_seconds))
+        .row("leases", format!("{leases}, {running} running"))
+        .row("buyers", buyers)
+        .row("failures", format!("{}: {causes}", profile.failures()))
+        .row("uptime", uptime)
+        .row("points", profile.points)
+        .rows("counted since", profile.counted_since.map(time))
 }
 
 #[cfg(test)]

@@ -15,14 +15,14 @@ use sublet_market::{
 
 use super::{
     dollars,
-    follow::Signals,
     money::{held_voucher, note_relay_fee},
 };
 use crate::{
     context::Context,
-    errors::{Interrupted, Refused},
+    errors::{Refused, refuse},
     formats::{choices, delivered, units},
-    output::{note, short},
+    output::{daily, note, short},
+    signals::Signals,
     values::describe,
 };
 
@@ -111,10 +111,7 @@ fn in_dollars(quote: &QuoteInfo) -> Option<String> {
 }
 
 fn in_tokens(quote: &QuoteInfo) -> String {
-    let prices = |rate: u64| {
-        let daily = format_about(u128::from(rate) * 86_400);
-        format!("{} ({daily}/day, {})", format_hourly(rate), format_monthly(rate))
-    };
+    let prices = |rate| format!("{} ({}/day, {})", format_hourly(rate), daily(rate, 1), format_monthly(rate));
     let QuoteInfo { providers, cheapest, terms: TradeTerms { max_rate: top, .. }, .. } = *quote;
     let up_to = if top > cheapest { format!(", at most {}", prices(top)) } else { String::new() };
     let ceiling = quote.warning(WarningKind::PriceCeiling).map(|it| format!("\n  {it}")).unwrap_or_default();
@@ -128,13 +125,13 @@ fn in_tokens(quote: &QuoteInfo) -> String {
 /// Prints the validators' deposit and the node's warnings.
 pub(super) fn print_extras(FullBidCheck { extras, .. }: &FullBidCheck) {
     if extras.validators_deposit.0 > 0 {
-        note(format_args!(
+        note!(
             "  sets up to {} aside for the validators that check its uptime; what they do not earn comes back a day after the last \
              such lease",
             format_about(extras.validators_deposit.0)
-        ));
+        );
     }
-    extras.warnings.iter().for_each(|warning| note(format_args!("  warning: {warning}")));
+    extras.warnings.iter().for_each(|warning| note!("  warning: {warning}"));
 }
 
 /// The offers in the book, those that are taken too. Waits a moment for the first.
@@ -164,24 +161,24 @@ pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<Vec<OfferInfo>> 
     }
 }
 
-/// Moves tokens into the Market. Ctrl-C does not call the transactions back.
-pub(super) async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Result<()> {
-    note(format!("depositing {}…", amount.about()));
-    let mut signals = Signals::new()?;
-    let body = MoveTokens { amount };
-    tokio::select! {
-        done = client.deposit(&body) => done.map(|sent| note_relay_fee(&sent)).map_err(Into::into),
-        _ = signals.next() => Err(Interrupted(format!(
-            "{} may still go into the Market, and no bid was posted: see `sublet wallet balance`", amount.about()
-        ))
-        .into()),
+/// Moves so many base units into the Market, unless that is none. Ctrl-C does not call the transactions back.
+pub(super) async fn deposit(client: &ApiClient, amount: u128) -> anyhow::Result<()> {
+    if amount > 0 {
+        let about = format_about(amount);
+        note!("depositing {about}…");
+        let body = MoveTokens { amount: Amount(amount) };
+        let remains = format!(
+            "{about} may still go into the Market, and no bid was posted: see `sublet wallet balance`"
+        );
+        note_relay_fee(&Signals::new()?.or_interrupted(client.deposit(&body), &remains).await??);
     }
+    Ok(())
 }
 
 /// Whether the wallet has so much, and what sends it.
 pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u128) -> Result<(), Refused> {
     if missing > wallet.wallet.0 {
-        return Err(Refused(format!(
+        refuse!(
             "this needs {} in the Market; {} is free there and {} in the wallet {}: get {} more (on a devnet, `sublet \
              faucet`)",
             Amount(missing.saturating_add(wallet.free.0)).at_least(),
@@ -189,7 +186,7 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
             wallet.wallet.about(),
             short(&wallet.address),
             Amount(missing - wallet.wallet.0).at_least()
-        )));
+        );
     }
     // A deposit is a transaction of the wallet or of a relayer; what follows, the provider can send.
     if wallet.gas_wei.0 == 0 && !context.is_gas_free().await {
@@ -198,11 +195,11 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
         let quoted = client.relay_fee().await;
         let fee = quoted.map_err(|error| Refused(format!("{error} (on a devnet, `sublet faucet`)")))?.fee;
         if missing.saturating_add(fee.0) > wallet.wallet.0 {
-            return Err(Refused(format!(
+            refuse!(
                 "the wallet has no gas, and holds too little to deposit {} and pay a relayer {}: get more",
                 Amount(missing).at_least(),
                 fee.at_least()
-            )));
+            );
         }
     }
     Ok(())

@@ -2,11 +2,11 @@
 
 use sublet_api::reach::{ReachReport, Reached, Router};
 
-use crate::{context::Context, errors::Shown, output::facts};
+use crate::{context::Context, errors::Shown, table::Facts};
 
 /// Shows whether others reach the running node; an error if they do not, as far as it knows.
 pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
-    let report: ReachReport = context.client()?.reach().await?;
+    let report = context.client()?.reach().await?;
     context.output.print(&report, text)?;
     match report.reached {
         Reached::Direct | Reached::Relayed => Ok(()),
@@ -15,7 +15,7 @@ pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
     }
 }
 
-fn text(report: &ReachReport) -> String {
+fn text(report: &ReachReport) -> Facts {
     let reached = match report.reached {
         Reached::Direct => "yes, directly",
         Reached::Relayed => "yes, through relays",
@@ -36,14 +36,11 @@ fn text(report: &ReachReport) -> String {
         [] => format!("none in use, {} known", report.known_relays),
         used => used.join(", "),
     };
-    let mut rows = vec![
-        ("reachable", reached.to_owned()),
-        ("because", report.because.clone()),
-        ("router", router.to_owned()),
-        ("relays", relays),
-        ("is a relay", serves),
-        ("addresses", report.addresses.join(", ")),
-    ];
-    rows.extend(report.remedy.clone().map(|remedy| ("what to do", remedy)));
-    facts(&rows)
+    Facts::of("reachable", reached)
+        .row("because", &report.because)
+        .row("router", router)
+        .row("relays", relays)
+        .row("is a relay", serves)
+        .row("addresses", report.addresses.join(", "))
+        .rows("what to do", &report.remedy)
 }

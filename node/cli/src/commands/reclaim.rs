@@ -2,22 +2,21 @@
 
 use std::time::{Duration, Instant};
 
-use alloy_primitives::B256;
 use clap::Args;
-use sublet_api::payments::{self, InterruptibleInfo};
+use sublet_api::payments;
 use sublet_market::amount::format_duration;
 
 use crate::{
     context::Context,
-    errors::Refused,
-    output::{Column, fitted, note, short},
+    errors::refuse,
+    output::{note, short},
+    table::Table,
     values::time,
 };
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long the notices' transactions are waited for before the list is printed.
 const NOTICES_WITHIN: Duration = Duration::from_secs(30);
-const COLUMNS: [Column; 3] = [("lease", 0), ("notice", 1), ("ends", 0)];
 
 #[derive(Debug, Args)]
 pub(crate) struct Reclaim {
@@ -35,7 +34,11 @@ impl Reclaim {
         let lease = match &self.lease {
             Some(text) => {
                 let id = context.lease_id(text).await?;
-                require_listed(text, id, &client.interruptible_leases().await?)?;
+                if client.interruptible_leases().await?.iter().all(|one| one.lease != id) {
+                    refuse!(
+                        "{text:?} is no interruptible lease that runs on this host: `sublet lease close` gives another one up, at a cost"
+                    );
+                }
                 Some(id)
             }
             None => {
@@ -54,23 +57,12 @@ impl Reclaim {
         }
         all.retain(|one| one.reclaiming);
         context.output.print(&all, |all| {
-            if all.is_empty() {
-                return "no interruptible machine runs here".to_owned();
-            }
-            let rows = all.iter().map(|one| {
-                let ends = one.ends_at.map_or_else(|| "its notice is not on chain yet".to_owned(), time);
-                vec![short(&one.lease), format_duration(one.notice.into()), ends]
-            });
-            fitted(context.room(), &COLUMNS, rows.collect())
+            let unsent = "its notice is not on chain yet";
+            Table::within(context.room(), all)
+                .column("lease", |one| short(&one.lease))
+                .optional("notice", 1, |one| format_duration(one.notice.into()))
+                .column("ends", |one| one.ends_at.map_or_else(|| unsent.to_owned(), time))
+                .or("no interruptible machine runs here")
         })
     }
-}
-
-fn require_listed(text: &str, id: B256, all: &[InterruptibleInfo]) -> Result<(), Refused> {
-    if all.iter().any(|one| one.lease == id) {
-        return Ok(());
-    }
-    Err(Refused(format!(
-        "{text:?} is no interruptible lease that runs on this host: `sublet lease close` gives another one up, at a cost"
-    )))
 }

@@ -8,10 +8,7 @@ mod reserved;
 
 use alloy_primitives::Address;
 use clap::{ArgGroup, Args};
-use sublet_api::{
-    client::ApiClient,
-    types::{Amount, BidRequest},
-};
+use sublet_api::{client::ApiClient, types::BidRequest};
 use sublet_infra::{
     BidPolicy,
     confidential::SEV_SNP,
@@ -22,12 +19,12 @@ use sublet_market::{
     pricing::Price,
     reserved::ReservationId,
     sla::{Percent, SlaTerms},
+    sponsor::VoucherRefusal,
 };
 
 use self::{funds::Funds, reserved::Paid};
 use super::{
-    bid_text,
-    default_image::{self, ImageIsDefault},
+    bid_text, default_image,
     follow::{self, Wait},
     from_snapshot::{FirstDisk, FromSnapshot},
     price_limit,
@@ -38,7 +35,8 @@ use super::{
 use crate::{
     ask::confirm,
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
+    explicit::Explicit,
     output::note,
     values::{self, UnitArgs, describe},
 };
@@ -78,7 +76,7 @@ pub(crate) struct Rent {
     #[arg(long, value_parser = values::provider, value_name = "ADDRESS", help_heading = "Machine")]
     provider: Option<Address>,
     #[command(flatten)]
-    image_is_default: ImageIsDefault,
+    explicit: Explicit,
     #[command(flatten)]
     from_snapshot: FromSnapshot,
     #[command(flatten)]
@@ -104,9 +102,7 @@ impl Rent {
             None => self.plan_on_demand(context, &client, request, snapshot.as_ref(), &policy).await?,
         };
         confirm(self.yes)?;
-        if funds.deposit > 0 {
-            quote::deposit(&client, Amount(funds.deposit)).await?;
-        }
+        quote::deposit(&client, funds.deposit).await?;
         let name = bid.machine.name.as_deref();
         let posted = follow::post(&client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await?;
         if let Some(snapshot) = snapshot {
@@ -118,7 +114,7 @@ impl Rent {
 
     /// Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
     fn prefers_debian(&self, snapshot: Option<&FirstDisk>, policy: &BidPolicy) -> bool {
-        self.image_is_default.0
+        !self.explicit.has("image")
             && policy.key_holders.is_none()
             && snapshot.is_none()
             && (!self.yes || !policy.volumes.is_empty())
@@ -142,7 +138,7 @@ impl Rent {
         let debian =
             default_image::debian_requests(request).filter(|_| self.prefers_debian(snapshot, policy));
         let as_given =
-            Some(request.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
+            Some(request.clone()).filter(|_| self.explicit.has("image") || policy.volumes.is_empty());
         Paid::find(client, debian.chain(as_given).collect(), self.provider, self.reservation, policy).await
     }
 
@@ -181,10 +177,10 @@ impl Rent {
             && let Some(debian) = default_image::with_debian(client, &request).await?
         {
             if policy.volumes.is_empty() {
-                note(format_args!(
+                note!(
                     "choosing {0}, which an offer has; with --yes, pass --image {0} to get it",
                     debian.image
-                ));
+                );
             }
             request = debian;
         }
@@ -217,12 +213,10 @@ impl Rent {
             let voucher = super::money::held_voucher(client).await;
             let is_unlisted =
                 voucher.is_some_and(|it| !it.providers.is_empty() && !it.providers.contains(&provider));
-            return Err(Refused(if is_unlisted {
-                sublet_market::sponsor::VoucherRefusal::Provider(provider).to_string()
-            } else {
-                format!("{provider} has no offer in the book: see `sublet offer list`")
-            })
-            .into());
+            if is_unlisted {
+                refuse!("{}", VoucherRefusal::Provider(provider));
+            }
+            refuse!("{provider} has no offer in the book: see `sublet offer list`");
         }
         Ok(())
     }
@@ -259,7 +253,7 @@ mod tests {
         let is_default = |words: &[&str]| {
             let matches =
                 Rent::augment_args(clap::Command::new("rent").no_binary_name(true)).get_matches_from(words);
-            Rent::from_arg_matches(&matches).unwrap().image_is_default.0
+            !Rent::from_arg_matches(&matches).unwrap().explicit.has("image")
         };
         assert!(is_default(&[]) && !is_default(&["--image", "tiny"]));
     }

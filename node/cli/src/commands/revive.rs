@@ -18,15 +18,14 @@ use crate::{
     ask::confirm_at_terminal,
     context::{Context, optional},
     output::note,
-    values,
+    values::{self, Id},
 };
 
 /// Which disk is rented again, and for how long.
 #[derive(Debug, Args)]
 pub(crate) struct Revive {
     /// The ended lease's id, or its first digits.
-    #[arg(value_parser = values::id)]
-    lease: String,
+    lease: Id,
     /// Length of the lease, from 5m to 366d. It is prepaid, and unused time is refunded.
     #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION")]

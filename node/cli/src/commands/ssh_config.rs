@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
 use serde_json::json;
 use sublet_api::types::{LeaseInfo, Role};
 use sublet_base::{
@@ -12,25 +11,18 @@ use sublet_base::{
 
 use crate::{context::Context, target::Leases};
 
-/// Let ssh, scp, rsync and ansible know the machines that you rent.
-#[derive(Debug, Args)]
-pub(crate) struct SshConfig {}
-
-impl SshConfig {
-    // Taken whole, as all commands are.
-    #[allow(clippy::unused_self)]
-    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let (file, machines) = write(context).await?;
-        let hosts: Vec<String> = machines.iter().map(Machine::host).collect();
-        context.output.print(&json!({ "file": file, "hosts": hosts }), |_| {
-            let known = if hosts.is_empty() {
-                "no machine runs: run this again when you have rented one".to_owned()
-            } else {
-                hosts.iter().map(|host| format!("ssh {host}")).collect::<Vec<_>>().join("\n")
-            };
-            format!("once, at the top of ~/.ssh/config:\n  Include \"{}\"\n\n{known}", file.display())
-        })
-    }
+/// Lets ssh, scp, rsync and Ansible know the machines that this home rents.
+pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
+    let (file, machines) = write(context).await?;
+    let hosts: Vec<String> = machines.iter().map(Machine::host).collect();
+    context.output.print(&json!({ "file": file, "hosts": hosts }), |_| {
+        let known = if hosts.is_empty() {
+            "no machine runs: run this again when you have rented one".to_owned()
+        } else {
+            hosts.iter().map(|host| format!("ssh {host}")).collect::<Vec<_>>().join("\n")
+        };
+        format!("once, at the top of ~/.ssh/config:\n  Include \"{}\"\n\n{known}", file.display())
+    })
 }
 
 /// Writes the home's file for ssh, and returns it with the machines in it.

@@ -161,11 +161,8 @@ impl StartArgs {
             let (name, value) = match given.split_once('=') {
                 Some((name, value)) => (name, value.to_owned()),
                 None => {
-                    let value = std::env::var(given);
-                    (
-                        given.as_str(),
-                        value.with_context(|| format!("--env {given} has no value, here neither"))?,
-                    )
+                    let missing = || format!("--env {given} has no value, here neither");
+                    (given.as_str(), std::env::var(given).with_context(missing)?)
                 }
             };
             check_environment(&[(name.to_owned(), value.clone())].into())
@@ -204,7 +201,7 @@ impl StartArgs {
             .with_context(|| format!("cannot read {}", in_file()))?;
         let text = user_data::check(&text).with_context(in_file)?;
         if let Some(doubt) = user_data::doubt(&text) {
-            note(format!("warning: {doubt}"));
+            note!("warning: {doubt}");
         }
         Ok(Some(text))
     }
@@ -231,8 +228,8 @@ fn places(given: &str) -> Option<(&Path, &str, Option<u16>)> {
     (!local.is_empty()).then_some((Path::new(local), remote, mode))
 }
 
-fn host_name(text: &str) -> Result<String, String> {
-    check_host_name(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+fn host_name(text: &str) -> anyhow::Result<String> {
+    Ok(check_host_name(text).map(|()| text.to_owned())?)
 }
 
 #[cfg(test)]
@@ -259,12 +256,12 @@ mod tests {
         assert!(image("https://example.org/a.qcow2", None).unwrap_err().contains("sha256sum"));
     }
 
-    fn user_data(bytes: &[u8]) -> Result<String, String> {
+    fn user_data(bytes: &[u8]) -> anyhow::Result<String> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("start");
         std::fs::write(&path, bytes).unwrap();
         let args = StartArgs { user_data: Some(path), ..args() };
-        args.user_data().map(Option::unwrap).map_err(|error| format!("{error:#}"))
+        args.user_data().map(Option::unwrap)
     }
 
     #[test]
@@ -280,10 +277,10 @@ mod tests {
             (&[b'#'; MAX_USER_DATA_BYTES + 1], "more than 16384 bytes"),
         ];
         for (bytes, reason) in refused {
-            let said = user_data(bytes).unwrap_err();
+            let said = format!("{:#}", user_data(bytes).unwrap_err());
             assert!(said.contains(reason), "{said}");
         }
-        assert!(host_name("-x").unwrap_err().contains("web1"));
+        assert!(host_name("-x").unwrap_err().to_string().contains("web1"));
     }
 
     #[test]

@@ -5,12 +5,11 @@ use serde::Serialize;
 use sublet_api::{
     client::{ApiClient, ClientError},
     extras::{FullDrain, FullLease, Obligation},
-    reach::{ReachReport, Reached},
+    reach::Reached,
     types::{Acknowledge, Amount, Condition, OfferInfo, OffersWanted, Role, Severity, Status, Wallet},
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
-use sublet_market::amount::format_about;
 
 use super::{leases::is_open, money, volumes};
 use crate::{
@@ -18,9 +17,10 @@ use crate::{
     errors::Shown,
     formats::condition,
     offline::native::Native,
-    output::{facts, note, price},
+    output::{note, price},
+    table::Facts,
     target::Leases,
-    values::{self, time},
+    values::{Id, time},
 };
 
 /// A wallet that can pay the gas of fewer trades is low on gas.
@@ -62,12 +62,12 @@ pub(crate) struct Options {
     /// Acknowledge the incidents of one lease, or of all leases.
     ///
     /// An incident records something that the node ended or lost on its own. It is shown until you acknowledge it.
-    #[arg(long, value_name = "LEASE", num_args = 0..=1, value_parser = values::id)]
+    #[arg(long, value_name = "LEASE", num_args = 0..=1)]
     #[expect(clippy::option_option, reason = "clap's form of a flag whose value may be left out")]
-    acknowledge: Option<Option<String>>,
+    acknowledge: Option<Option<Id>>,
 }
 
-async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result<()> {
+async fn acknowledge(context: &Context, lease: Option<Id>) -> anyhow::Result<()> {
     let subject = match lease {
         Some(lease) => Some(context.lease_id(&lease).await?.to_string()),
         None => None,
@@ -76,7 +76,7 @@ async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result
         Leases::Node(client) => client.acknowledge(&Acknowledge { subject }).await?,
         Leases::Stored(stored) => stored.acknowledge(subject.as_deref())?,
     };
-    closed.iter().for_each(|one| note(format_args!("acknowledged: {}", one.what)));
+    closed.iter().for_each(|one| note!("acknowledged: {}", one.what));
     Ok(())
 }
 
@@ -168,7 +168,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
         needs.extend(of_node(node));
         volumes = volumes::wait::all(client).await?;
         if node.provider {
-            let mine: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
+            let mine = client.offers(&OffersWanted::default()).await?;
             let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
             offers = mine.len();
             let drain: Option<FullDrain> = optional(client.drain()).await;
@@ -194,7 +194,7 @@ async fn read_wallet(
     }
     let wallet = money::holdings(context).await.inspect_err(|error| {
         if !runs {
-            note(format_args!("the wallet is not known: {error}"));
+            note!("the wallet is not known: {error}");
         } else if needs.iter().all(|need| need.kind != "chain_down") {
             needs.push(problem(
                 "chain_down",
@@ -297,7 +297,7 @@ async fn of_selling(
             "sublet offer post --price \"9 CTK/h\"",
         ));
     }
-    let reach: ReachReport = client.reach().await?;
+    let reach = client.reach().await?;
     if reach.reached == Reached::No {
         let remedy = reach.remedy.unwrap_or_else(|| "sublet node reach".into());
         needs.push(problem(
@@ -331,32 +331,31 @@ fn side(leases: &[FullLease], role: Role) -> Side {
 }
 
 pub(crate) fn text(standing: &Standing, native: Native) -> String {
-    let mut rows = Vec::new();
     let node = match &standing.node {
         Some(node) => format!("runs, {} peers, {} offers known", node.peers.len(), node.book.offers),
         None => "does not trade".into(),
     };
-    rows.push(("node", node));
-    if let Some(wallet) = &standing.wallet {
-        let (free, kept, gas) =
-            (format_about(wallet.free.0), format_about(wallet.wallet.0), native.format(wallet.gas_wei.0));
-        rows.push(("money", format!("{free} free in the Market, {kept} in the wallet, {gas} for gas")));
-    }
+    let money = standing.wallet.as_ref().map(|wallet| {
+        let gas = native.format(wallet.gas_wei.0);
+        format!(
+            "{} free in the Market, {} in the wallet, {gas} for gas",
+            wallet.free.about(),
+            wallet.wallet.about()
+        )
+    });
     let machines = |side: &Side| match side.machines {
         0 => "nothing".to_owned(),
         count => format!("{count} for {}", price(side.rate)),
     };
-    let Standing { rents, sells, .. } = standing;
-    rows.push(("rented", format!("{}; {} spent so far", machines(rents), format_about(rents.total.0))));
-    if standing.node.as_ref().is_some_and(|node| node.provider) || sells.total.0 > 0 {
-        let total = format_about(sells.total.0);
-        rows.push((
-            "sold",
-            format!("{}; {total} earned so far; {} offer(s)", machines(sells), standing.offers),
-        ));
-    }
-    rows.extend(standing.obligations.iter().map(|one| ("promised", one.what.clone())));
-    rows.extend(standing.volumes.iter().map(|volume| ("volume", volumes::text::summary(volume))));
+    let Standing { rents, sells, offers, .. } = standing;
+    let is_seller = standing.node.as_ref().is_some_and(|node| node.provider) || sells.total.0 > 0;
+    let sold = format!("{}; {} earned so far; {offers} offer(s)", machines(sells), sells.total.about());
+    let facts = Facts::of("node", node)
+        .rows("money", money)
+        .row("rented", format!("{}; {} spent so far", machines(rents), rents.total.about()))
+        .rows("sold", is_seller.then_some(sold))
+        .rows("promised", standing.obligations.iter().map(|one| &one.what))
+        .rows("volume", standing.volumes.iter().map(volumes::text::summary));
     let needs = standing.needs.iter().map(|need| {
         let word = match need.severity {
             Severity::Note => "note",
@@ -374,7 +373,7 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
     } else {
         ""
     };
-    format!("{}\n\n{verdict}{needs}{hint}", facts(&rows))
+    format!("{facts}\n\n{verdict}{needs}{hint}")
 }
 
 #[cfg(test)]

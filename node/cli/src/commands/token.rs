@@ -4,12 +4,13 @@ use clap::Subcommand;
 use sublet_api::{
     extras::FullToken,
     programs::TokenRequest,
-    types::{Amount, NewToken, Scope, TokenInfo, TokenMade},
+    types::{Amount, NewToken, Scope},
 };
 
 use crate::{
     context::Context,
-    output::table,
+    output::or_empty,
+    table::Table,
     values::{self, time},
 };
 
@@ -58,15 +59,11 @@ impl Token {
                     NewToken { name, scope: scope.unwrap_or(Scope::Read), expires_in: expires.as_secs() };
                 let mut new = TokenRequest::from(new);
                 new.budget = budget.map(Amount);
-                let made: TokenMade = client.create_token(&new).await?;
-                context.output.print(&made, |made| made.token.clone())
+                context.output.print(&client.create_token(&new).await?, |made| made.token.clone())
             }
-            Self::List => {
-                let tokens: Vec<FullToken> = client.tokens().await?;
-                context.output.print(&tokens, |tokens| list(tokens))
-            }
+            Self::List => context.output.print(&client.tokens().await?, |tokens| list(tokens)),
             Self::Revoke { name } => {
-                let gone: TokenInfo = client.revoke_token(&name).await?;
+                let gone = client.revoke_token(&name).await?;
                 context.output.print(&gone, |gone| format!("the token {} is refused from now on", gone.name))
             }
         }
@@ -74,18 +71,11 @@ impl Token {
 }
 
 fn list(tokens: &[FullToken]) -> String {
-    if tokens.is_empty() {
-        return "no tokens other than the home's own: make one with `sublet token create --scope read`"
-            .into();
-    }
-    let row = |token: &FullToken| {
-        vec![
-            token.name.clone(),
-            token.scope.as_str().into(),
-            time(token.created_at),
-            time(token.expires_at),
-            token.extras.budget.map(|it| it.to_string()).unwrap_or_default(),
-        ]
-    };
-    table(&["name", "scope", "made", "ends", "budget"], tokens.iter().map(row))
+    Table::of(tokens)
+        .column("name", |token| &token.name)
+        .column("scope", |token| token.scope.as_str())
+        .column("made", |token| time(token.created_at))
+        .column("ends", |token| time(token.expires_at))
+        .column("budget", |token| or_empty(token.extras.budget))
+        .or("no tokens other than the home's own: make one with `sublet token create --scope read`")
 }

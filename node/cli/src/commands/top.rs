@@ -14,7 +14,6 @@ use sublet_api::{
     extras::FullLease,
     types::{Event, LeasesWanted, OfferInfo, OffersWanted},
 };
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
     events, leases, offers,
@@ -24,6 +23,7 @@ use crate::{
     context::Context,
     offline::native::Native,
     output::{Output, Room, one_line, shown},
+    signals::stop_signal,
     terminal::{self, Raw},
 };
 
@@ -63,10 +63,9 @@ impl Top {
         if context.output != Output::Text || !io::stdout().is_terminal() {
             return context.output.print(&first, |sight| sight.text(context, context.room(), usize::MAX));
         }
-        let (mut ended, mut hung_up) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
-        let mut interrupted = signal(SignalKind::interrupt())?;
+        let mut stopped = stop_signal()?;
         let _screen = Screen::enter()?;
-        let mut keys = terminal::typed();
+        let mut keys = terminal::stdin();
         let mut sight = Ok(first);
         loop {
             let (columns, lines) = size();
@@ -76,9 +75,7 @@ impl Top {
             };
             draw(&text, columns, lines)?;
             tokio::select! {
-                _ = ended.recv() => return Ok(()),
-                _ = hung_up.recv() => return Ok(()),
-                _ = interrupted.recv() => return Ok(()),
+                () = &mut stopped => return Ok(()),
                 typed = keys.recv() => match typed {
                     // q, Ctrl-C, Ctrl-D.
                     Some(typed) if !typed.iter().any(|key| [b'q', 3, 4].contains(key)) => {}

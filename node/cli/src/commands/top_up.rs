@@ -17,15 +17,14 @@ use crate::{
     offline::{native::Native, unlock::PassphraseArgs},
     output::{note, short},
     target::Target,
-    values::{self, time},
+    values::{self, Id, time},
 };
 
 /// Which lease goes on for how long.
 #[derive(Debug, Args)]
 pub(crate) struct TopUp {
     /// Machine name, lease id or id prefix.
-    #[arg(value_parser = values::id)]
-    lease: String,
+    lease: Id,
     /// Time to add, up to the offer's maximum duration.
     #[arg(long = "for", value_parser = values::top_up, value_name = "DURATION")]
     duration: u32,
@@ -41,15 +40,15 @@ impl TopUp {
         let id = context.lease_id(&self.lease).await?;
         let target = Target::open(context, &self.passphrase).await?;
         if let Some(rate) = rate_of(&target, id).await {
-            note(format_args!(
+            note!(
                 "{} more cost {} at {}; what is not used comes back",
                 format_duration(self.duration.into()),
                 quote::cost(rate, self.duration),
                 format_hourly(rate)
-            ));
+            );
         }
         if let Some(warning) = notice_warning(context, &target, id).await {
-            note(format_args!("warning: {warning}"));
+            note!("warning: {warning}");
         }
         confirm_at_terminal(self.yes)?;
         note("waiting for the chain…");

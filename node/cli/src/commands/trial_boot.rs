@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use sublet_api::client::{ApiClient, if_supported};
 
-use crate::{errors::Refused, output::note};
+use crate::{errors::refuse, output::note};
 
 const POLL: Duration = Duration::from_millis(200);
 /// Images that have passed before take no longer than this.
@@ -20,16 +20,14 @@ pub(crate) async fn wait(client: &ApiClient, series: &str) -> anyhow::Result<()>
         let find = |kind: &str| conditions.iter().find(|one| one.kind == kind && one.subject == series);
         if let Some(failed) = find("trial_boot_failed") {
             client.cancel_offer(series).await?;
-            return Err(
-                Refused(format!("nothing was offered, as a lease would fail: {}", failed.what)).into()
-            );
+            refuse!("nothing was offered, as a lease would fail: {}", failed.what);
         }
         if find("trial_boot").is_none() {
             if let Some(withheld) = find("image_withheld") {
-                note(format_args!("warning: {}", withheld.what));
+                note!("warning: {}", withheld.what);
             }
             if let Some(obstacle) = find("offer_blocked").or_else(|| find("offer_short")) {
-                note(format_args!("warning: {}; {}", obstacle.what, obstacle.remedy));
+                note!("warning: {}; {}", obstacle.what, obstacle.remedy);
             }
             return Ok(());
         }

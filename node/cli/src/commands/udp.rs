@@ -46,7 +46,7 @@ pub(crate) async fn serve(client: ApiClient, lease: B256, port: u16, socket: Udp
             let (client, socket) = (client.clone(), Arc::clone(&socket));
             tokio::spawn(async move {
                 if let Err(error) = visit(&client, lease, port, &socket, who, from_visitor).await {
-                    note(format_args!("UDP port {port}: {error:#}"));
+                    note!("UDP port {port}: {error:#}");
                     // Until then, what this visitor sends is lost, and nothing is said of it.
                     sleep(ACCEPT_PAUSE).await;
                 }

@@ -5,21 +5,18 @@ use std::{fs, path::PathBuf};
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde::Serialize;
-use sublet_api::{client::if_supported, functions::InvocationInfo, types::AnchorInfo};
-use sublet_base::text_file;
-use sublet_market::{
-    UsageEntry,
-    usage::{ChainSummary, UsageChain, UsageProof},
-};
+use sublet_api::{client::if_supported, functions::InvocationInfo};
+use sublet_market::usage::{ChainSummary, UsageChain, UsageProof};
 
 use super::{containers::function::text, lease::used};
 use crate::{
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
     offline::UsageVerifier,
-    output::{Column, Room, facts, fitted},
+    output::Room,
+    table::{Facts, Table},
     target::Leases,
-    values::{self, time},
+    values::{Id, read_text, time},
 };
 
 /// The largest file that is read: a year of records is below it.
@@ -33,8 +30,7 @@ pub(crate) enum UsageCommand {
     /// There is one record every five minutes, with the response of the buyer's node. Does not need a running node.
     Show {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Show only this many of the latest records.
         #[arg(long, value_name = "N", default_value_t = 24)]
         limit: usize,
@@ -44,8 +40,7 @@ pub(crate) enum UsageCommand {
     /// Anyone can verify the file. Does not need a running node.
     Export {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The file to create.
         file: PathBuf,
     },
@@ -64,8 +59,7 @@ pub(crate) enum UsageCommand {
     /// It proves that the record existed when its root was anchored. Does not need a running node.
     Prove {
         /// Machine name, lease id or id prefix.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// The record's number.
         ///
         /// A proof of the last anchored record also covers all earlier ones.
@@ -120,7 +114,7 @@ impl UsageCommand {
                 })
             }
             Self::Export { lease, file } => {
-                let chain = records(context, &lease).await?;
+                let chain = usage(context, &lease).await?.chain;
                 let summary = chain.check()?;
                 write_new(&file, &chain)?;
                 context.output.print(&summary, |summary| {
@@ -132,8 +126,7 @@ impl UsageCommand {
                 })
             }
             Self::Verify { what, offline } => {
-                let verified = verify(context, &what, offline).await?;
-                context.output.print(&verified, told)
+                context.output.print(&verify(context, &what, offline).await?, told)
             }
             Self::Prove { lease, record, file } => {
                 let proof = prove(context, &lease, record).await?;
@@ -147,7 +140,7 @@ impl UsageCommand {
                 })
             }
             Self::Anchor => {
-                let done: AnchorInfo = context.client()?.anchor_usage().await?;
+                let done = context.client()?.anchor_usage().await?;
                 context.output.print(&done, |done| match (done.root, done.tx) {
                     (Some(root), Some(tx)) => {
                         format!("{} records are anchored under {root} by {tx}", done.records)
@@ -164,11 +157,6 @@ fn write_new(file: &PathBuf, content: &impl Serialize) -> anyhow::Result<()> {
     let written =
         fs::File::create_new(file).and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
     written.with_context(|| format!("cannot write the new file {}", file.display()))
-}
-
-/// All records of a lease that somebody means.
-async fn records(context: &Context, lease: &str) -> anyhow::Result<UsageChain> {
-    Ok(usage(context, lease).await?.chain)
 }
 
 async fn usage(context: &Context, lease: &str) -> anyhow::Result<Used> {
@@ -202,11 +190,9 @@ enum Shown {
 fn read(file: &str) -> anyhow::Result<Option<Shown>> {
     let Ok(about) = fs::metadata(file) else { return Ok(None) };
     if about.len() > MAX_FILE_BYTES {
-        return Err(Refused(format!("{file} is larger than any file of `sublet usage export`")).into());
+        refuse!("{file} is larger than any file of `sublet usage export`");
     }
-    let text = text_file::read(file.as_ref(), usize::MAX)
-        .with_context(|| format!("cannot read {file}"))?
-        .into_bytes();
+    let text = read_text(file.as_ref(), usize::MAX)?.into_bytes();
     if let Ok(proof) = serde_json::from_slice::<UsageProof>(&text) {
         return Ok(Some(Shown::Proof(Box::new(proof))));
     }
@@ -224,28 +210,24 @@ async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<
     let shown = match read(what)? {
         Some(shown) => shown,
         None if what.trim_end_matches(".sublet").contains(['/', '.']) => {
-            return Err(Refused(format!(
-                "there is no file {what}: `sublet usage export` or `prove` writes one"
-            ))
-            .into());
+            refuse!("there is no file {what}: `sublet usage export` or `prove` writes one");
         }
-        None => Shown::Records(records(context, &values::id(what).map_err(Refused)?).await?),
+        None => {
+            let lease = what.parse::<Id>().map_err(|error| Refused(error.to_string()))?;
+            Shown::Records(usage(context, &lease).await?.chain)
+        }
     };
     let refused = |error: &dyn std::fmt::Display| Refused(error.to_string());
-    let (summary, buyer, provider) = match &shown {
-        Shown::Records(chain) => (chain.check().map_err(|e| refused(&e))?, chain.buyer, chain.provider),
-        Shown::Proof(proof) => (proof.check().map_err(|e| refused(&e))?, proof.buyer, proof.provider),
+    let (summary, parties, domain) = match &shown {
+        Shown::Records(it) => (it.check().map_err(|e| refused(&e))?, (it.buyer, it.provider), it.domain),
+        Shown::Proof(it) => (it.check().map_err(|e| refused(&e))?, (it.buyer, it.provider), it.domain),
     };
     let is_proof = matches!(shown, Shown::Proof(_));
     if offline {
         return Ok(Verified { summary, anchored_at: None, on_chain: false, is_proof });
     }
-    let domain = match &shown {
-        Shown::Records(records) => records.domain,
-        Shown::Proof(proof) => proof.domain,
-    };
     let verifier = UsageVerifier::connect(context, domain).await?;
-    verifier.check_parties(summary.lease, (buyer, provider), &summary.operators).await?;
+    verifier.check_parties(summary.lease, parties, &summary.operators).await?;
     let anchored_at = match &shown {
         Shown::Records(_) => None,
         Shown::Proof(proof) => Some(verifier.anchored_at(proof).await?),
@@ -255,70 +237,49 @@ async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<
 
 fn told(verified: &Verified) -> String {
     let ChainSummary { records, first, agreed, disputed, unanswered, operators, .. } = &verified.summary;
-    let mut rows = summed_up(&verified.summary);
-    if *first > 0 && verified.anchored_at.is_none() {
-        rows.push(("missing", format!("the {first} records before these")));
-    }
-    rows.extend(verified.anchored_at.map(|at| ("on the chain since", time(at))));
+    let is_partial = *first > 0 && verified.anchored_at.is_none();
+    let mut facts = summed_up(&verified.summary)
+        .rows("missing", is_partial.then(|| format!("the {first} records before these")))
+        .rows("on the chain since", verified.anchored_at.map(time));
     if !verified.on_chain {
         let names = operators.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let open =
             if names.is_empty() { "whose lease it is".to_owned() } else { format!("for whom {names} signs") };
         let anchor = if verified.is_proof { ", and whether its root is on the chain" } else { "" };
-        rows.push(("not checked", open + anchor));
+        facts = facts.row("not checked", open + anchor);
     }
     let whole = "nothing was changed or left out";
     format!(
-        "{whole}: {records} records, {agreed} agreed, {disputed} disputed, {unanswered} without an answer\n{}",
-        facts(&rows)
+        "{whole}: {records} records, {agreed} agreed, {disputed} disputed, {unanswered} without an answer\n{facts}"
     )
 }
 
-fn summed_up(summary: &ChainSummary) -> Vec<(&'static str, String)> {
-    vec![
-        ("lease", summary.lease.to_string()),
-        ("from", time(summary.from)),
-        ("until", time(summary.until)),
-        ("newest record", summary.head.to_string()),
-    ]
+fn summed_up(summary: &ChainSummary) -> Facts {
+    Facts::of("lease", summary.lease)
+        .row("from", time(summary.from))
+        .row("until", time(summary.until))
+        .row("newest record", summary.head)
 }
-
-const COLUMNS: [Column; 8] = [
-    ("record", 0),
-    ("until", 0),
-    ("cpu s", 0),
-    ("memory MiB", 1),
-    ("disk MiB", 2),
-    ("network MiB", 3),
-    ("tunnel MiB", 4),
-    ("buyer", 0),
-];
 
 fn show(room: Room, chain: &UsageChain, summary: Option<&ChainSummary>) -> String {
     let Some(summary) = summary else {
         return "there are no usage records yet: the first comes five minutes after billing starts, or at the lease's end"
             .to_owned();
     };
-    let rows = chain.records.iter().map(row).collect();
-    format!("{}\n{}\n\n{}", facts(&summed_up(summary)), used(&summary.usage), fitted(room, &COLUMNS, rows))
-}
-
-fn row(entry: &UsageEntry) -> Vec<String> {
-    let record = &entry.signed.record;
-    let usage = &record.usage;
-    let mib = |bytes: u64| (bytes >> 20).to_string();
-    vec![
-        record.number.to_string(),
-        time(record.until),
-        format!("{}.{}", usage.cpu_ms / 1_000, usage.cpu_ms % 1_000 / 100),
-        mib(usage.memory_bytes),
-        mib(usage.disk_read_bytes.saturating_add(usage.disk_written_bytes)),
-        mib(usage.net_received_bytes.saturating_add(usage.net_sent_bytes)),
-        mib(record.tunnel_bytes),
-        match &entry.receipt {
+    let mib = |one: u64, other: u64| one.saturating_add(other) >> 20;
+    let records = chain.records.iter().map(|entry| (entry, &entry.signed.record.usage));
+    let table = Table::within(room, records)
+        .column("record", |(entry, _)| entry.signed.record.number)
+        .column("until", |(entry, _)| time(entry.signed.record.until))
+        .column("cpu s", |(_, usage)| format!("{}.{}", usage.cpu_ms / 1_000, usage.cpu_ms % 1_000 / 100))
+        .optional("memory MiB", 1, |(_, usage)| usage.memory_bytes >> 20)
+        .optional("disk MiB", 2, |(_, usage)| mib(usage.disk_read_bytes, usage.disk_written_bytes))
+        .optional("network MiB", 3, |(_, usage)| mib(usage.net_received_bytes, usage.net_sent_bytes))
+        .optional("tunnel MiB", 4, |(entry, _)| entry.signed.record.tunnel_bytes >> 20)
+        .column("buyer", |(entry, _)| match &entry.receipt {
             None => "no answer yet".to_owned(),
             Some(receipt) if receipt.agrees() => "agrees".to_owned(),
             Some(receipt) => format!("disputes: {}", receipt.dispute),
-        },
-    ]
+        });
+    format!("{}\n{}\n\n{table}", summed_up(summary), used(&summary.usage))
 }

@@ -15,7 +15,8 @@ use crate::{
     context::Context,
     errors::Refused,
     offline::voucher_code::{Market, VoucherCode},
-    output::{Column, Room, facts, fitted, note},
+    output::{Room, note},
+    table::{Facts, Table},
     values::{self, time},
 };
 
@@ -95,10 +96,7 @@ impl Voucher {
             }
             Self::Revoke { voucher, yes } => {
                 let before = find(&client, &voucher).await?;
-                note(format_args!(
-                    "ending the voucher {}; its holder cannot renew a machine after that",
-                    before.account
-                ));
+                note!("ending the voucher {}; its holder cannot renew a machine after that", before.account);
                 confirm(yes)?;
                 context
                     .output
@@ -113,25 +111,20 @@ impl Create {
         let market = Market::of_sponsor(context, self.network.as_deref()).await?;
         let mut code = VoucherCode::generate(market, client.status().await?.node);
         let (amount, daily_limit) = (Amount(self.amount), self.daily_limit.map(Amount));
-        note(format_args!(
-            "a voucher of {amount} from the wallet, for {}",
-            format_duration(self.valid_for.into())
-        ));
+        note!("a voucher of {amount} from the wallet, for {}", format_duration(self.valid_for.into()));
         if self.providers.is_empty() {
             let pace = daily_limit.map_or_else(|| "at once".to_owned(), |limit| format!("at {limit} a day"));
-            note(format_args!(
-                "  its holder can cash it {pace} by renting from itself: --provider prevents that"
-            ));
+            note!("  its holder can cash it {pace} by renting from itself: --provider prevents that");
         }
         confirm(self.yes)?;
         let Self { valid_for, providers, .. } = self;
         let new = NewVoucher { holder: code.holder(), amount, valid_for, daily_limit, providers };
         let voucher = client.create_voucher(&new).await?;
         code.account = voucher.account;
-        note(format_args!(
+        note!(
             "made the voucher {}. Its code is not shown again; whoever has it runs `sublet up --voucher CODE`",
             voucher.account
-        ));
+        );
         context.output.print(&Created { code: code.encode()?, voucher }, |created| created.code.clone())
     }
 }
@@ -166,32 +159,27 @@ fn end(voucher: &VoucherInfo) -> String {
     format!("{}{}", time(voucher.end), if voucher.ended { " (ended)" } else { "" })
 }
 
-const COLUMNS: [Column; 6] =
-    [("voucher", 0), ("cap", 0), ("used", 0), ("left", 0), ("refunded", 2), ("ends", 1)];
-
 fn list(room: Room, all: &[VoucherInfo]) -> String {
-    if all.is_empty() {
-        return "this account has paid for no voucher: make one with `sublet voucher create 20`".to_owned();
-    }
-    let rows = all.iter().map(|one| {
-        let account =
-            one.account.to_string().chars().take(if room.is_wide() { usize::MAX } else { 10 }).collect();
-        vec![account, one.cap.about(), used(one).about(), one.free.about(), one.refunded.about(), end(one)]
-    });
-    fitted(room, &COLUMNS, rows.collect())
+    let digits = if room.is_wide() { usize::MAX } else { 10 };
+    Table::within(room, all)
+        .column("voucher", |one| one.account.to_string().chars().take(digits).collect::<String>())
+        .column("cap", |one| one.cap.about())
+        .column("used", |one| used(one).about())
+        .column("left", |one| one.free.about())
+        .optional("refunded", 2, |one| one.refunded.about())
+        .optional("ends", 1, end)
+        .or("this account has paid for no voucher: make one with `sublet voucher create 20`")
 }
 
-fn describe(voucher: &VoucherInfo) -> String {
+fn describe(voucher: &VoucherInfo) -> Facts {
     let providers: Vec<String> = voucher.providers.iter().map(ToString::to_string).collect();
     let daily = |limit: Amount| format!("{} ({} can be spent now)", limit.about(), voucher.available.about());
-    facts(&[
-        ("voucher", voucher.account.to_string()),
-        ("sponsor", voucher.sponsor.to_string()),
-        ("cap", voucher.cap.about()),
-        ("used", used(voucher).about()),
-        ("left", voucher.free.about()),
-        ("daily limit", voucher.daily_limit.map_or_else(|| "none".to_owned(), daily)),
-        ("ends", end(voucher)),
-        ("providers", if providers.is_empty() { "any".to_owned() } else { providers.join(", ") }),
-    ])
+    Facts::of("voucher", voucher.account)
+        .row("sponsor", voucher.sponsor)
+        .row("cap", voucher.cap.about())
+        .row("used", used(voucher).about())
+        .row("left", voucher.free.about())
+        .row("daily limit", voucher.daily_limit.map_or_else(|| "none".to_owned(), daily))
+        .row("ends", end(voucher))
+        .row("providers", if providers.is_empty() { "any".to_owned() } else { providers.join(", ") })
 }

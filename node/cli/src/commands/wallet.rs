@@ -9,6 +9,7 @@ use sublet_api::{extras::FullPoints, types};
 
 use super::money::{self, Move};
 use crate::{
+    ask::confirm,
     context::Context,
     offline::{
         history::History,
@@ -16,7 +17,8 @@ use crate::{
         keystore::{change_passphrase, encrypt},
         unlock::{self, PassphraseArgs},
     },
-    output::facts,
+    output::note,
+    table::Facts,
     values,
 };
 
@@ -177,7 +179,9 @@ impl Wallet {
                 money::withdraw(context, &passphrase, amount, yes).await
             }
             Self::Send { to, amount, yes, passphrase } => {
-                money::send(context, &passphrase, to, amount, yes).await
+                note!("sending {} to {to}; this cannot be undone", types::Amount(amount));
+                confirm(yes)?;
+                money::make(context, &passphrase, Move::Send { to, amount }).await
             }
             Self::Export(file) => file.export(context).await,
             Self::Import(file) => file.import(context).await,
@@ -198,13 +202,11 @@ impl Points {
             None => context.points_on_chain(address).await?,
         };
         context.output.print(&points, |points| {
-            facts(&[
-                ("address", points.address.to_string()),
-                ("points", points.points.to_string()),
-                ("free in the Market", points.free.about()),
-                ("uptime credits paid", points.extras.uptime_credited.about()),
-                ("uptime credits unpaid", points.extras.uptime_unpaid.about()),
-            ])
+            Facts::of("address", points.address)
+                .row("points", points.points)
+                .row("free in the Market", points.free.about())
+                .row("uptime credits paid", points.extras.uptime_credited.about())
+                .row("uptime credits unpaid", points.extras.uptime_unpaid.about())
         })
     }
 }

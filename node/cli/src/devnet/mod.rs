@@ -10,7 +10,6 @@ pub(crate) mod playground;
 pub(crate) mod prerequisites;
 pub mod process;
 mod remains;
-mod signals;
 
 use std::{collections::HashMap, path::PathBuf, time::Duration};
 
@@ -31,10 +30,8 @@ use crate::offline::{
     setup::{ProviderSetup, Setup, SetupError, init},
 };
 
-pub use self::{
-    process::{NodeProcess, ProcessError},
-    signals::stop_signal,
-};
+pub use self::process::{NodeProcess, ProcessError};
+pub use crate::signals::stop_signal;
 
 /// Gas money of each node: 10 of the chain's native currency.
 const GAS_MONEY_WEI: u128 = 10_000_000_000_000_000_000;
@@ -174,22 +171,7 @@ impl Devnet {
             Some(first) => first.status().await?.listen,
             None => Vec::new(),
         };
-        let address = init(
-            &home,
-            &Setup {
-                rpc_url: self.rpc_url.clone(),
-                deployment: Some(self.deployment.clone()),
-                listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
-                bootstrap,
-                poll: "250ms".into(),
-                confirmations: CONFIRMATIONS,
-                trial_boot: self.trial_boot,
-                provider,
-                wallet,
-                maker,
-                ..Setup::default()
-            },
-        )?;
+        let address = init(&home, &Setup { provider, wallet, maker, ..self.setup(bootstrap) })?;
         self.fund(address, ctk).await?;
         let program = self.programs.get(name).unwrap_or(&self.binary);
         let node = NodeProcess::start(name, program, home).await?;
@@ -198,6 +180,27 @@ impl Devnet {
         }
         self.remains.nodes.push(node.clone());
         Ok(node)
+    }
+
+    /// The settings that all its nodes have.
+    fn setup(&self, bootstrap: Vec<String>) -> Setup {
+        Setup {
+            rpc_url: self.rpc_url.clone(),
+            deployment: Some(self.deployment.clone()),
+            listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
+            bootstrap,
+            poll: "250ms".into(),
+            confirmations: CONFIRMATIONS,
+            trial_boot: self.trial_boot,
+            ..Setup::default()
+        }
+    }
+
+    fn node(&self, name: &str) -> Result<&NodeProcess, DevnetError> {
+        self.nodes()
+            .iter()
+            .find(|node| node.name() == name)
+            .ok_or_else(|| DevnetError::NoSuchNode(name.into()))
     }
 
     /// Writes the file by which other homes join, now that there is a first peer.
@@ -238,8 +241,7 @@ impl Devnet {
         name: &str,
         edit: impl FnOnce(String) -> String,
     ) -> Result<NodeProcess, DevnetError> {
-        let node = self.nodes().iter().find(|node| node.name() == name);
-        let path = node.ok_or_else(|| DevnetError::NoSuchNode(name.to_owned()))?.home().config();
+        let path = self.node(name)?.home().config();
         let edited = std::fs::read_to_string(&path).and_then(|text| std::fs::write(&path, edit(text)));
         edited.map_err(|source| DevnetError::Io { path, source })?;
         let node = self.restart(name, None)?;
@@ -282,12 +284,9 @@ impl Devnet {
         }
         self.anvil.stop().await;
         // What the adapter could not remove is killed here; only what is there after that is left behind.
-        match self.remains.clear() {
-            Ok(()) => Ok(()),
-            Err(error) => {
-                trouble.push(error);
-                Err(DevnetError::LeftBehind(trouble.join("; ")))
-            }
-        }
+        self.remains.clear().map_err(|error| {
+            trouble.push(error.to_string());
+            DevnetError::LeftBehind(trouble.join("; "))
+        })
     }
 }

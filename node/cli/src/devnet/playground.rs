@@ -23,7 +23,7 @@ use sublet_market::{
 };
 
 use super::{
-    CONFIRMATIONS, Devnet, DevnetError, DevnetOptions, NodeProcess,
+    Devnet, DevnetError, DevnetOptions, NodeProcess,
     market::{
         BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of,
         post_offer, relaying, storage_offer, with_slow_boots,
@@ -72,15 +72,8 @@ struct Member {
 
 impl Member {
     fn new(name: &'static str, funds: u128, provider: Option<ProviderSetup>) -> Self {
-        Self {
-            name,
-            key: PrivateKeySigner::random(),
-            funds,
-            is_validator: false,
-            relays: false,
-            provider,
-            sections: String::new(),
-        }
+        let key = PrivateKeySigner::random();
+        Self { name, key, funds, is_validator: false, relays: false, provider, sections: String::new() }
     }
 }
 
@@ -119,17 +112,17 @@ pub(crate) async fn start_nodes(net: &mut Devnet, images: &Path) -> anyhow::Resu
     .await?;
 
     for seller in &SELLERS {
-        post_offer(node(net, seller.name)?, &seller.offer()).await?;
+        post_offer(net.node(seller.name)?, &seller.offer()).await?;
         // A disk that is nearly full must not keep the network from starting.
-        if let Err(error) = post_offer(node(net, seller.name)?, &storage_offer(STORAGE_GIB)?).await {
+        if let Err(error) = post_offer(net.node(seller.name)?, &storage_offer(STORAGE_GIB)?).await {
             crate::output::note(format_args!("warning: {} offers no storage: {error}", seller.name));
         }
     }
     // One after the other: the first offer with these uptime terms deploys their contract.
     for host in HOSTS {
-        post_offer(node(net, host)?, &host_offer()?).await?;
+        post_offer(net.node(host)?, &host_offer()?).await?;
     }
-    let buyer = node(net, BUYER)?;
+    let buyer = net.node(BUYER)?;
     wait_for_offers(buyer).await?;
     Ok(buyer.clone())
 }
@@ -191,28 +184,13 @@ async fn fund(net: &Devnet, member: &Member) -> anyhow::Result<()> {
 /// Makes a member's home and starts its process, which the devnet owns from then on.
 fn spawn(net: &mut Devnet, member: &Member, bootstrap: Vec<String>) -> anyhow::Result<NodeProcess> {
     let home = Home::new(net.dir().join(member.name));
-    let setup = Setup {
-        rpc_url: net.rpc_url.clone(),
-        deployment: Some(net.deployment.clone()),
-        listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
-        bootstrap,
-        poll: "250ms".into(),
-        confirmations: CONFIRMATIONS,
-        provider: member.provider.clone(),
-        wallet: NewWallet::Key { key: Some(member.key.clone()), passphrase: None },
-        trial_boot: net.trial_boot,
-        ..Setup::default()
-    };
-    init(&home, &setup)?;
+    let wallet = NewWallet::Key { key: Some(member.key.clone()), passphrase: None };
+    init(&home, &Setup { provider: member.provider.clone(), wallet, ..net.setup(bootstrap) })?;
     let config = with_slow_boots(&fs::read_to_string(home.config())?) + &member.sections;
     write_atomic(&home.config(), &if member.relays { relaying(&config) } else { config }, 0o600)?;
     let node = NodeProcess::spawn(member.name, &net.binary, home, None)?;
     net.remains.nodes.push(node.clone());
     Ok(node)
-}
-
-fn node<'a>(net: &'a Devnet, name: &str) -> Result<&'a NodeProcess, DevnetError> {
-    net.nodes().iter().find(|node| node.name() == name).ok_or_else(|| DevnetError::NoSuchNode(name.into()))
 }
 
 async fn wait_for_offers(buyer: &NodeProcess) -> anyhow::Result<()> {

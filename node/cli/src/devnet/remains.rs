@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use anyhow::{anyhow, bail, ensure};
 use nix::{
     errno::Errno,
     sys::signal::{Signal, kill},
@@ -46,7 +47,7 @@ impl Remains {
     }
 
     /// Ends everything at once and says what could not be ended. Does nothing the second time.
-    pub(super) fn clear(&mut self) -> Result<(), String> {
+    pub(super) fn clear(&mut self) -> anyhow::Result<()> {
         // Nodes first: a living one would start its machines again. Clones elsewhere name the same process.
         for node in self.nodes.drain(..) {
             node.kill();
@@ -56,7 +57,7 @@ impl Remains {
         }
         let machines = kill_machines(&self.dir);
         let removed =
-            remove(&self.dir).map_err(|e| format!("{} cannot be removed ({e})", self.dir.display()));
+            remove(&self.dir).map_err(|e| anyhow!("{} cannot be removed ({e})", self.dir.display()));
         machines.and(removed)
     }
 }
@@ -82,7 +83,7 @@ fn remove(dir: &Path) -> io::Result<()> {
 }
 
 /// Kills every machine that works under `dir`, and waits until none is left.
-fn kill_machines(dir: &Path) -> Result<(), String> {
+fn kill_machines(dir: &Path) -> anyhow::Result<()> {
     let Ok(dir) = dir.canonicalize() else { return Ok(()) };
     let deadline = Instant::now() + KILL_LIMIT;
     loop {
@@ -93,12 +94,10 @@ fn kill_machines(dir: &Path) -> Result<(), String> {
         for machine in &machines {
             match kill(*machine, Signal::SIGKILL) {
                 Ok(()) | Err(Errno::ESRCH) => {}
-                Err(e) => return Err(format!("machine with pid {machine} cannot be ended ({e})")),
+                Err(e) => bail!("machine with pid {machine} cannot be ended ({e})"),
             }
         }
-        if Instant::now() > deadline {
-            return Err(format!("machines are still there: pids {machines:?}"));
-        }
+        ensure!(Instant::now() <= deadline, "machines are still there: pids {machines:?}");
         thread::sleep(POLL);
     }
 }

@@ -10,12 +10,7 @@ use sublet_aws_settings::{Account, AwsConfig, Dollars, Estimate, Leftover};
 use sublet_daemon::{config::Config, identity};
 use sublet_market::amount::format_hourly;
 
-use crate::{
-    ask,
-    context::Context,
-    output::{note, table},
-    values::describe,
-};
+use crate::{ask, context::Context, output::note, table::Table, values::describe};
 
 /// Hours of a month of 30 days.
 const HOURS_PER_MONTH: f64 = 720.0;
@@ -101,23 +96,19 @@ fn policy(context: &Context, settings: &AwsConfig) -> anyhow::Result<()> {
 
 /// A row for each kind of instance, and then its costs.
 fn plan(estimates: &[Estimate]) -> String {
-    let rows = estimates.iter().map(|Estimate { listing, total_cost, .. }| {
-        vec![
-            listing.region.clone(),
-            listing.instance_type.clone(),
-            if listing.spot { "spot" } else { "on-demand" }.to_owned(),
-            describe(&listing.unit),
-            listing.running.to_string(),
-            listing.left.to_string(),
-            total_cost.map_or_else(|| "?".to_owned(), |cost| format!("${:.4}/h", number(cost))),
-            format!("${:.4}/h", number(listing.price)),
-            format_hourly(listing.price_per_second),
-        ]
-    });
-    let headers =
-        ["region", "type", "capacity", "unit", "leased", "left", "AWS asks", "you ask", "in tokens"];
+    let hourly = |dollars: Dollars| format!("${:.4}/h", number(dollars));
+    let table = Table::of(estimates)
+        .column("region", |one| &one.listing.region)
+        .column("type", |one| &one.listing.instance_type)
+        .column("capacity", |one| if one.listing.spot { "spot" } else { "on-demand" })
+        .column("unit", |one| describe(&one.listing.unit))
+        .column("leased", |one| one.listing.running)
+        .column("left", |one| one.listing.left)
+        .column("AWS asks", |one| one.total_cost.map_or_else(|| "?".to_owned(), hourly))
+        .column("you ask", |one| hourly(one.listing.price))
+        .column("in tokens", |one| format_hourly(one.listing.price_per_second));
     let months: Vec<String> = estimates.iter().map(month).collect();
-    format!("{}\n\n{}", table(&headers, rows), months.join("\n"))
+    format!("{table}\n\n{}", months.join("\n"))
 }
 
 /// What one machine earns and costs in a month.
@@ -161,7 +152,7 @@ async fn audit(context: &Context, account: &dyn Account, remove: bool, yes: bool
     if !remove || left.is_empty() {
         return context.output.print(&json!({ "left": left }), |_| list(&left));
     }
-    note(format_args!("{}", list(&left)));
+    note!("{}", list(&left));
     ask::confirm(yes)?;
     for thing in &left {
         account.remove(thing).await?;
@@ -170,12 +161,10 @@ async fn audit(context: &Context, account: &dyn Account, remove: bool, yes: bool
 }
 
 fn list(left: &[Leftover]) -> String {
-    if left.is_empty() {
-        return "nothing is left in the account: every resource belongs to a running lease".to_owned();
-    }
-    let rows = left.iter().map(|thing| {
-        let lease = thing.lease.map_or_else(|| "unknown".to_owned(), |lease| lease.to_string());
-        vec![thing.region.clone(), thing.kind.as_str().to_owned(), thing.id.clone(), lease]
-    });
-    table(&["region", "what", "id", "lease"], rows)
+    Table::of(left)
+        .column("region", |thing| &thing.region)
+        .column("what", |thing| thing.kind.as_str())
+        .column("id", |thing| &thing.id)
+        .column("lease", |thing| thing.lease.map_or_else(|| "unknown".to_owned(), |lease| lease.to_string()))
+        .or("nothing is left in the account: every resource belongs to a running lease")
 }

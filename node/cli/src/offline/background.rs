@@ -27,7 +27,10 @@ use sublet_daemon::{config::Config, precautions};
 use sublet_keys::passphrase::Passphrase;
 
 use super::unlock::PassphraseArgs;
-use crate::{context::Context, output::note};
+use crate::{
+    context::Context,
+    output::{ignore_closed_pipe, note},
+};
 
 /// What a node logs unless it is told otherwise.
 pub(crate) const LOG_FILTER: &str = "info,libp2p=warn,quinn=warn,alloy=warn";
@@ -156,10 +159,7 @@ async fn until_up(
 ) -> anyhow::Result<Background> {
     let (deadline, already) = (Instant::now() + START_LIMIT, started.is_none());
     loop {
-        let asked = match context.client() {
-            Ok(client) => client.status().await,
-            Err(error) => Err(error),
-        };
+        let asked = async { context.client()?.status().await }.await;
         let up = |waits, listen| Background { pid: pid.as_raw(), already, waits, listen };
         match asked {
             Ok(status) => return Ok(up(None, status.listen)),
@@ -262,11 +262,7 @@ pub(crate) async fn logs(context: &Context, lines: usize, follow: bool) -> anyho
             shown = print(&text.lines().collect::<Vec<_>>());
         }
     }
-    match shown {
-        // The reader has seen enough.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        shown => Ok(shown?),
-    }
+    Ok(ignore_closed_pipe(shown)?)
 }
 
 /// Whole lines of a log from a place on, and the place after them.

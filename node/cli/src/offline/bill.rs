@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use alloy_primitives::B256;
+use anyhow::bail;
 use clap::Args;
 use serde::Serialize;
 use sublet_api::{
-    extras::{FullBill, ValidatorsBill},
+    extras::FullBill,
     pricing::PriceFeedInfo,
-    types::{BillTotal, Change, LeaseInfo},
+    types::{Amount, BillTotal, Change, LeaseInfo},
 };
 use sublet_base::wall;
 use sublet_chain::Chain;
@@ -18,7 +20,8 @@ use super::unlock;
 use crate::{
     commands::dollars,
     context::Context,
-    output::{Column, Room, facts, fitted, note, short},
+    output::{Room, note, or_empty},
+    table::{Facts, Table},
     target::Leases,
     values::time,
 };
@@ -51,7 +54,7 @@ pub(crate) struct Bill {
     gas_rate: Option<String>,
 }
 
-fn by(text: &str) -> Result<By, String> {
+fn by(text: &str) -> anyhow::Result<By> {
     match text {
         "label" => Ok(By::Label(None)),
         "provider" => Ok(By::Provider),
@@ -59,7 +62,7 @@ fn by(text: &str) -> Result<By, String> {
         "deployment" => Ok(By::Label(Some("deployment".into()))),
         _ => match text.strip_prefix("label:") {
             Some(key) if !key.is_empty() => Ok(By::Label(Some(key.to_owned()))),
-            _ => Err(format!("'{text}' is none of label, label:KEY, provider, region and deployment")),
+            _ => bail!("'{text}' is none of label, label:KEY, provider, region and deployment"),
         },
     }
 }
@@ -88,7 +91,7 @@ impl Bill {
         bill.extras.price_feed = sublet_daemon::price_feed::for_bill(&chain, &config.price_feed).await;
         dollars::adopt(bill.extras.price_feed.clone());
         if currency.is_some() && self.gas_rate.is_none() && bill.total.gas_wei.0 > 0 {
-            note(format!("{} of gas is left out: give its price with --gas-rate", gas(bill.total.gas_wei.0)));
+            note!("{} of gas is left out: give its price with --gas-rate", gas(bill.total.gas_wei.0));
         }
         if self.csv || self.focus {
             let rows = if self.focus {
@@ -120,16 +123,17 @@ pub(super) async fn current(leases: &Leases, chain: &Chain) -> anyhow::Result<Ve
     }
 }
 
-const COLUMNS: [Column; 8] = [
-    ("time", 0),
-    ("what for", 0),
-    ("amount", 0),
-    ("dollars", 1),
-    ("machine", 1),
-    ("labels", 3),
-    ("gas", 2),
-    ("transaction", 4),
-];
+/// A line of a lease or of a reservation.
+#[derive(Default)]
+struct Row {
+    at: u64,
+    charge: &'static str,
+    amount: Change,
+    machine: String,
+    labels: String,
+    gas_wei: u128,
+    tx: B256,
+}
 
 fn list(room: Room, bill: &FullBill) -> String {
     let has_reservations =
@@ -137,54 +141,64 @@ fn list(room: Room, bill: &FullBill) -> String {
     if bill.lines.is_empty() && bill.extras.validators.is_none() && !has_reservations {
         return format!("no charges or payments in {}", bill.month);
     }
-    let hex = |value: String| if room.is_wide() { value } else { short(&value) };
-    let rows = bill.lines.iter().map(|line| {
-        vec![
-            time(line.at),
-            line.charge.as_str().to_owned(),
-            line.amount.write(about),
-            dollars::of_change(line.amount.0).unwrap_or_default(),
-            line.name.clone().unwrap_or_else(|| hex(line.lease.to_string())),
-            labels(&line.labels),
-            gas(line.gas_wei.0),
-            hex(line.tx.to_string()),
-        ]
+    let leases = bill.lines.iter().map(|line| Row {
+        at: line.at,
+        charge: line.charge.as_str(),
+        amount: line.amount,
+        machine: line.name.clone().unwrap_or_else(|| room.hex(line.lease)),
+        labels: labels(&line.labels),
+        gas_wei: line.gas_wei.0,
+        tx: line.tx,
     });
-    let reservations = bill.extras.reservations.iter().map(|line| {
-        let (what, amount) = (line.charge.as_str().to_owned(), line.amount.write(about));
-        let dollars = dollars::of_change(line.amount.0).unwrap_or_default();
-        vec![
-            time(line.at),
-            what,
-            amount,
-            dollars,
-            line.reservation.clone(),
-            String::new(),
-            String::new(),
-            hex(line.tx.to_string()),
-        ]
+    let reservations = bill.extras.reservations.iter().map(|line| Row {
+        at: line.at,
+        charge: line.charge.as_str(),
+        amount: line.amount,
+        machine: line.reservation.clone(),
+        tx: line.tx,
+        ..Row::default()
     });
-    let mut rows: Vec<_> = rows.chain(reservations).collect();
-    rows.sort_by(|one, other| one[0].cmp(&other[0]));
-    let mut sums = summed_up(&bill.total);
-    let reserved = bill.extras.reservations.iter().map(|line| line.amount).reduce(Change::and);
-    sums.extend(reserved.map(|sum| ("reservations, in the wallet", in_both(sum))));
-    let burned = bill.extras.reservation_forfeits.iter().map(|line| line.amount).reduce(Change::and);
-    sums.extend(burned.map(|sum| ("reservation bond forfeited", about(sum.0.unsigned_abs()))));
-    let received = bill.extras.compensations.iter().filter(|line| line.amount.0 > 0);
-    let received = received.map(|line| line.amount).reduce(Change::and);
-    sums.extend(received.map(|sum| ("compensation in refunds", sum.write(about))));
-    sums.extend(bill.extras.validators.iter().flat_map(of_validators));
-    format!("{}\n\n{}{}", table(room, &COLUMNS, rows.into_iter()), facts(&sums), rate_note())
+    let mut rows: Vec<Row> = leases.chain(reservations).collect();
+    rows.sort_by_key(|row| row.at);
+    let table = Table::within(room, &rows)
+        .column("time", |row| time(row.at))
+        .column("what for", |row| row.charge)
+        .column("amount", |row| row.amount.write(about))
+        .optional("dollars", 1, |row| dollars::of_change(row.amount.0).unwrap_or_default())
+        .only_if(dollars::rate().is_some())
+        .optional("machine", 1, |row| &row.machine)
+        .optional("labels", 3, |row| &row.labels)
+        .optional("gas", 2, |row| gas(row.gas_wei))
+        .optional("transaction", 4, |row| room.hex(row.tx));
+    format!("{table}\n\n{}{}", totals(bill), rate_note())
 }
 
-/// Has its column of dollars only where there is a rate.
-fn table(room: Room, columns: &[Column], rows: impl Iterator<Item = Vec<String>>) -> String {
-    let has_rate = dollars::rate().is_some();
-    let is_shown = |column: &Column| has_rate || column.0 != "dollars";
-    let shown =
-        |row: Vec<String>| row.into_iter().zip(columns).filter(|it| is_shown(it.1)).map(|it| it.0).collect();
-    fitted(room, &columns.iter().copied().filter(is_shown).collect::<Vec<_>>(), rows.map(shown).collect())
+/// Nothing that is 0.
+fn totals(bill: &FullBill) -> Facts {
+    let total = &bill.total;
+    let extras = &bill.extras;
+    let unless_zero = |amount: Amount| (amount.0 > 0).then(|| about(amount.0));
+    let reserved = extras.reservations.iter().map(|line| line.amount).reduce(Change::and);
+    let burned = extras.reservation_forfeits.iter().map(|line| line.amount).reduce(Change::and);
+    let received = extras.compensations.iter().map(|line| line.amount).filter(|amount| amount.0 > 0);
+    let charges = total.charges.iter();
+    let facts = charges
+        .fold(Facts::default(), |facts, (charge, amount)| facts.row(charge.as_str(), in_both(*amount)))
+        .rows("balance changed by", Some(in_both(total.balance)).filter(|text| !text.is_empty()))
+        .rows("fees in pay", unless_zero(total.fees))
+        .rows("forfeited", unless_zero(total.forfeited))
+        .rows("gas", (total.gas_wei.0 > 0).then(|| gas(total.gas_wei.0)))
+        .rows("reservations, in the wallet", reserved.map(in_both))
+        .rows("reservation bond forfeited", burned.map(|sum| about(sum.0.unsigned_abs())))
+        .rows("compensation in refunds", received.reduce(Change::and).map(|sum| sum.write(about)));
+    let Some(validators) = &extras.validators else { return facts };
+    let back = validators.returns_at.map(time);
+    let back = back.as_deref().unwrap_or("a day after the last lease with an uptime promise");
+    facts
+        .rows("set aside for validators", unless_zero(validators.deposited))
+        .rows("paid to validators", unless_zero(validators.paid))
+        .rows("back from that deposit", unless_zero(validators.returned))
+        .rows("in that deposit now", unless_zero(validators.held).map(|held| format!("{held}, back {back}")))
 }
 
 fn rate_note() -> String {
@@ -197,67 +211,27 @@ fn in_both(amount: Change) -> String {
         + &dollars::of_change(amount.0).map(|dollars| format!(" ({dollars})")).unwrap_or_default()
 }
 
-fn of_validators(bill: &ValidatorsBill) -> Vec<(&'static str, String)> {
-    let back =
-        bill.returns_at.map_or_else(|| "a day after the last lease with an uptime promise".to_owned(), time);
-    let rows = [
-        ("set aside for validators", bill.deposited, String::new()),
-        ("paid to validators", bill.paid, String::new()),
-        ("back from that deposit", bill.returned, String::new()),
-        ("in that deposit now", bill.held, format!(", back {back}")),
-    ];
-    rows.into_iter()
-        .filter(|row| row.1.0 > 0)
-        .map(|(what, amount, more)| (what, about(amount.0) + &more))
-        .collect()
-}
-
 fn gas(wei: u128) -> String {
     if wei == 0 { String::new() } else { format!("{} {NATIVE}", about(wei)) }
 }
 
-/// Nothing that is 0.
-fn summed_up(total: &BillTotal) -> Vec<(&'static str, String)> {
-    let mut rows: Vec<(&'static str, String)> =
-        total.charges.iter().map(|(charge, amount)| (charge.as_str(), in_both(*amount))).collect();
-    let others = [
-        ("balance changed by", in_both(total.balance)),
-        ("fees in pay", if total.fees.0 == 0 { String::new() } else { about(total.fees.0) }),
-        ("forfeited", if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) }),
-        ("gas", gas(total.gas_wei.0)),
-    ];
-    rows.extend(others.into_iter().filter(|(_, value)| !value.is_empty()));
-    rows
-}
-
-const GROUPS: [Column; 8] = [
-    ("", 0),
-    ("paid", 1),
-    ("refunded", 2),
-    ("earned", 3),
-    ("forfeited", 5),
-    ("gas", 4),
-    ("balance", 0),
-    ("dollars", 1),
-];
-
 fn sums(room: Room, grouped: &Grouped) -> String {
-    let row = |(key, total): (&str, &BillTotal)| {
-        let sum = |charges: &[Charge]| {
-            let of = charges.iter().filter_map(|charge| total.charges.get(charge));
-            of.fold(Change::default(), |sum, amount| sum.and(*amount)).write(about)
-        };
-        vec![
-            key.to_owned(),
-            sum(&[Charge::Advance, Charge::TopUp, Charge::Penalty]),
-            sum(&[Charge::Refund]),
-            sum(&[Charge::Earned]),
-            if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) },
-            gas(total.gas_wei.0),
-            total.balance.write(about),
-            dollars::of_change(total.balance.0).unwrap_or_default(),
-        ]
+    let sum = |total: &BillTotal, charges: &[Charge]| {
+        let of = charges.iter().filter_map(|charge| total.charges.get(charge));
+        of.fold(Change::default(), |sum, amount| sum.and(*amount)).write(about)
     };
     let groups = grouped.groups.iter().map(|(key, total)| (key.as_str(), total));
-    table(room, &GROUPS, groups.chain([("all", &grouped.total)]).map(row)) + &rate_note()
+    let table = Table::within(room, groups.chain([("all", &grouped.total)]))
+        .column("", |(key, _)| key)
+        .optional("paid", 1, |(_, total)| sum(total, &[Charge::Advance, Charge::TopUp, Charge::Penalty]))
+        .optional("refunded", 2, |(_, total)| sum(total, &[Charge::Refund]))
+        .optional("earned", 3, |(_, total)| sum(total, &[Charge::Earned]))
+        .optional("forfeited", 5, |(_, total)| {
+            or_empty((total.forfeited.0 > 0).then(|| about(total.forfeited.0)))
+        })
+        .optional("gas", 4, |(_, total)| gas(total.gas_wei.0))
+        .column("balance", |(_, total)| total.balance.write(about))
+        .optional("dollars", 1, |(_, total)| or_empty(dollars::of_change(total.balance.0)))
+        .only_if(dollars::rate().is_some());
+    format!("{table}{}", rate_note())
 }

@@ -24,8 +24,9 @@ use self::extend::Extend;
 use super::unlock::PassphraseArgs;
 use crate::{
     context::Context,
-    errors::Refused,
-    output::{facts, note, table},
+    errors::refuse,
+    output::note,
+    table::{Facts, Table},
     values,
 };
 
@@ -120,34 +121,32 @@ impl Verify {
         let checks = check_deployment(&self.rpc_url, &deployment, timeout).await?;
         let file = self.deployment.display();
         context.output.print(&checks, |checks| {
-            let rows = checks.iter().map(|check| {
-                let verdict = match check.verdict {
+            Table::of(checks)
+                .column("what", |check| check.what)
+                .column("verdict", |check| match check.verdict {
                     CheckResult::Ok => "ok",
                     CheckResult::Differs => "DIFFERS",
                     CheckResult::Unchecked => "NOT CHECKED",
-                };
-                vec![check.what.to_owned(), verdict.to_owned(), check.expected.clone(), check.seen.clone()]
-            });
-            table(&["what", "verdict", "expected", "on chain"], rows)
+                })
+                .column("expected", |check| &check.expected)
+                .column("on chain", |check| &check.seen)
         })?;
         note_faults(&checks);
         let wrong = checks.iter().filter(|check| check.verdict == CheckResult::Differs).count();
         if wrong > 0 {
-            return Err(Refused(format!(
+            refuse!(
                 "{wrong} of {} checks failed: the contracts are not those of {file} and this binary; do not \
                  trade on them: get the right file from whoever runs the market, or the release that matches \
                  it",
                 checks.len()
-            ))
-            .into());
+            );
         }
         if !checks.iter().all(Check::holds) {
-            return Err(Refused(format!(
+            refuse!(
                 "cannot check through {} whether the code is that of this binary: use an RPC that runs \
                  `eth_call` with overridden code, as geth, reth and anvil do",
                 self.rpc_url
-            ))
-            .into());
+            );
         }
         Ok(())
     }
@@ -157,7 +156,7 @@ impl Verify {
 pub(super) fn note_faults(checks: &[Check]) {
     let faults: Vec<_> = checks.iter().flat_map(|check| &check.faults).collect();
     for fault in &faults {
-        note(format_args!("warning: {fault}"));
+        note!("warning: {fault}");
     }
     if !faults.is_empty() {
         note(ContractFault::REMEDY);
@@ -171,7 +170,7 @@ pub(super) async fn check_feed(rpc_url: &str, feed: Address) -> anyhow::Result<(
     let rate = round.rate(wall::unix_seconds().max(round.updated_at), u64::MAX).ok();
     let rate =
         rate.with_context(|| format!("{feed} gives no valid price: name a feed that is in service"))?;
-    note(format_args!("the price feed says {rate}, as of {}", values::time(round.updated_at)));
+    note!("the price feed says {rate}, as of {}", values::time(round.updated_at));
     Ok(())
 }
 
@@ -189,34 +188,33 @@ pub(super) async fn signer(
 
 impl Deploy {
     async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let args = self;
         anyhow::ensure!(
-            args.force || !args.out.exists(),
+            self.force || !self.out.exists(),
             "{} already exists: choose another file with --out, or replace it with --force",
-            args.out.display()
+            self.out.display()
         );
         let params = Params {
-            fee_bps: args.fee_bps,
-            hold: args.hold,
-            notice: args.notice,
-            half_life_days: args.half_life_days,
-            reject_bps: args.reject_bps,
+            fee_bps: self.fee_bps,
+            hold: self.hold,
+            notice: self.notice,
+            half_life_days: self.half_life_days,
+            reject_bps: self.reject_bps,
         };
         params.check()?;
-        if let Some(feed) = args.price_feed {
-            check_feed(&args.rpc_url, feed).await?;
+        if let Some(feed) = self.price_feed {
+            check_feed(&self.rpc_url, feed).await?;
         }
-        let signer = signer(context, args.key.as_deref(), args.passphrase).await?;
-        note(format_args!("deploying to {}…", args.rpc_url));
+        let signer = signer(context, self.key.as_deref(), self.passphrase).await?;
+        note!("deploying to {}…", self.rpc_url);
         let options =
-            DeployOptions { params, salt: args.salt, token: args.token, ..DeployOptions::default() };
-        let (mut deployment, reports) = deploy_into(&args.out, &args.rpc_url, signer, options).await?;
-        if let Some(feed) = args.price_feed {
+            DeployOptions { params, salt: self.salt, token: self.token, ..DeployOptions::default() };
+        let (mut deployment, reports) = deploy_into(&self.out, &self.rpc_url, signer, options).await?;
+        if let Some(feed) = self.price_feed {
             deployment.set_price_feed(feed);
-            deployment.write(&args.out)?;
+            deployment.write(&self.out)?;
         }
-        let data = json!({ "deployment": deployment, "transactions": reports, "file": args.out });
-        context.output.print(&data, |_| text(&deployment, &args.out.display().to_string()))
+        let data = json!({ "deployment": deployment, "transactions": reports, "file": self.out });
+        context.output.print(&data, |_| text(&deployment, &self.out.display().to_string()))
     }
 }
 
@@ -229,12 +227,12 @@ pub(crate) async fn deploy_into(
 ) -> anyhow::Result<(Deployment, Vec<TxReport>)> {
     let progress = out.with_added_extension("progress");
     if progress.exists() {
-        note(format_args!("resuming from {}", progress.display()));
+        note!("resuming from {}", progress.display());
     }
     let options = DeployOptions { progress: Some(progress.clone()), ..options };
     let (deployment, reports) = Box::pin(deploy(rpc_url, signer, options)).await.inspect_err(|_| {
         if progress.exists() {
-            note(format_args!("the same command resumes from {}", progress.display()));
+            note!("the same command resumes from {}", progress.display());
         }
     })?;
     deployment.write(out)?;
@@ -242,32 +240,23 @@ pub(crate) async fn deploy_into(
     Ok((deployment, reports))
 }
 
-fn presets(presets: &[Preset]) -> String {
-    let rows = presets.iter().map(|preset| {
-        vec![
-            preset.name.to_owned(),
-            preset.chain_id.map_or_else(|| "any".to_owned(), |id| id.to_string()),
-            format!("{:?}", Duration::from_millis(preset.block_ms)),
-            format!("{}s", preset.poll_seconds),
-            format!("{}, {}s", preset.confirmations, preset.confirmation_seconds),
-            preset.finality.as_str().to_owned(),
-            format!("{}, {} gwei", preset.max_fee_gwei, preset.max_tip_gwei),
-            preset.note.to_owned(),
-        ]
-    });
-    table(
-        &["preset", "chain", "block", "poll", "confirmations", "finality", "fee and tip caps", "note"],
-        rows,
-    )
+fn presets(presets: &[Preset]) -> Table<&Preset> {
+    Table::of(presets)
+        .column("preset", |preset| preset.name)
+        .column("chain", |preset| preset.chain_id.map_or_else(|| "any".to_owned(), |id| id.to_string()))
+        .column("block", |preset| format!("{:?}", Duration::from_millis(preset.block_ms)))
+        .column("poll", |preset| format!("{}s", preset.poll_seconds))
+        .column("confirmations", |it| format!("{}, {}s", it.confirmations, it.confirmation_seconds))
+        .column("finality", |preset| preset.finality.as_str())
+        .column("fee and tip caps", |preset| format!("{}, {} gwei", preset.max_fee_gwei, preset.max_tip_gwei))
+        .column("note", |preset| preset.note)
 }
 
 fn text(deployment: &Deployment, file: &str) -> String {
-    let facts = facts(&[
-        ("chain", deployment.chain_id.to_string()),
-        ("token", format!("{} ({})", deployment.token, deployment.symbol)),
-        ("market", deployment.market.to_string()),
-        ("block", deployment.block.to_string()),
-        ("written to", file.to_owned()),
-    ]);
+    let facts = Facts::of("chain", deployment.chain_id)
+        .row("token", format!("{} ({})", deployment.token, deployment.symbol))
+        .row("market", deployment.market)
+        .row("block", deployment.block)
+        .row("written to", file);
     format!("{facts}\nnext: give the file to every node, `sublet init --deployment {file}`")
 }

@@ -16,7 +16,8 @@ use crate::{
         market::{IMAGE, default_images},
         playground, prerequisites, stop_signal,
     },
-    output::{facts, note},
+    output::note,
+    table::Facts,
 };
 
 /// Run a whole network on this machine: chain, contracts, five providers, a buyer with funds. Ctrl-C ends
@@ -45,7 +46,7 @@ impl Devnet {
         let images = std::path::absolute(self.images)?;
         prerequisites::check_programs()?;
         if !prerequisites::has_image(&images) {
-            note(format_args!("building the guest image {}, once…", images.join(IMAGE).display()));
+            note!("building the guest image {}, once…", images.join(IMAGE).display());
             prerequisites::build_image(&images)?;
         }
         let mut stopped = stop_signal().context("cannot listen for signals")?;
@@ -100,27 +101,27 @@ async fn show(context: &Context, net: &mut Network, images: &Path) -> anyhow::Re
         "publisher": publisher,
         "params": { "hold": DEVNET_PARAMS.hold, "notice": DEVNET_PARAMS.notice },
     });
-    let more = vec![("network", net.network_file().display().to_string()), ("publisher", publisher)];
-    Ok(context.output.write(&data, |_| instructions(net, &buyer, more, "rent --name web1"))?)
+    Ok(context.output.write(&data, |_| instructions(net, &buyer, Some(&publisher), "rent --name web1"))?)
 }
 
 /// What to type next.
 pub fn how_to_play(net: &Network, buyer: &NodeProcess) -> String {
-    instructions(net, buyer, Vec::new(), "rent --name web1 --memory 256M --for 10m")
+    instructions(net, buyer, None, "rent --name web1 --memory 256M --for 10m")
 }
 
-/// The network's facts with `more` of them, and first commands; `rent` is one that an offer of this network fits.
-fn instructions(net: &Network, buyer: &NodeProcess, more: Vec<(&str, String)>, rent: &str) -> String {
-    let mut rows = vec![("chain", net.anvil.url().to_owned()), ("market", net.deployment.market.to_string())];
-    rows.extend(more);
-    rows.extend(net.nodes().iter().map(|node| ("home", node.home().path().display().to_string())));
+/// The network's facts, with its file if that has a `publisher`, and first commands; `rent` is one that an offer of this network fits.
+fn instructions(net: &Network, buyer: &NodeProcess, publisher: Option<&str>, rent: &str) -> String {
+    let facts = Facts::of("chain", net.anvil.url())
+        .row("market", net.deployment.market)
+        .rows("network", publisher.map(|_| net.network_file().display().to_string()))
+        .rows("publisher", publisher)
+        .rows("home", net.nodes().iter().map(|node| node.home().path().display()));
     format!(
-        "{}\n\nHOLD is {} s and NOTICE {} s on this devnet; a real market has minutes.\nIn another terminal:\n  \
+        "{facts}\n\nHOLD is {} s and NOTICE {} s on this devnet; a real market has minutes.\nIn another terminal:\n  \
          export SUBLET_HOME={}\n  alias sublet={}\n  sublet offer list\n  sublet {rent}\n  \
          sublet ssh web1\n  sublet close web1\n  sublet status\n\
          Join with a home of your own:\n  {} --home DIR up --network {}\n\
          Ctrl-C here ends everything.",
-        facts(&rows),
         DEVNET_PARAMS.hold,
         DEVNET_PARAMS.notice,
         buyer.home().path().display(),

@@ -5,10 +5,8 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
 use sublet_adapter::AdapterError;
 use sublet_adapter_hypervisor::try_boot;
-use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
 use sublet_aws_settings::Sdk;
 use sublet_base::wall;
 use sublet_chain::{
@@ -26,8 +24,9 @@ use sublet_keys::WalletConfig;
 use super::unlock;
 use crate::{
     context::Context,
-    errors::Refused,
-    output::{note, one_line, table},
+    errors::refuse,
+    output::{note, one_line},
+    table::Table,
 };
 
 /// An endpoint that takes longer is no use for a trade.
@@ -36,32 +35,29 @@ const CONTRACTS: &str = "contracts";
 
 /// Look for what keeps this node from its work: clock, chain, money, ports, disk, machines (by a real boot). Exit code 4 if
 /// something does.
-#[derive(Debug, Args)]
-pub(crate) struct Doctor {}
-
-impl Doctor {
-    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let config = Config::load(&context.home)?;
-        let mut found = network_and_money(context, &config).await?;
-        found.extend(of_host(context, &config));
-        found.extend(of_aws(context.sdk, &config.wallet, config.provider.as_ref()).await);
-        if let Some(provider) = &config.provider {
-            note("booting a machine to see whether that works…");
-            found.push(machines(context, &config, provider).await);
-        }
-        context.output.print(&found, |found| list(found))?;
-        match found.iter().filter(|finding| finding.verdict == Verdict::Failed).count() {
-            0 => Ok(()),
-            failed => Err(Refused(format!("{failed} of {} checks failed: see above", found.len())).into()),
-        }
+pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
+    let config = Config::load(&context.home)?;
+    let mut found = network_and_money(context, &config).await?;
+    found.extend(of_host(context, &config));
+    found.extend(of_aws(context.sdk, &config.wallet, config.provider.as_ref()).await);
+    if let Some(provider) = &config.provider {
+        note("booting a machine to see whether that works…");
+        found.push(machines(context, &config, provider).await);
+    }
+    context.output.print(&found, |found| list(found))?;
+    match found.iter().filter(|finding| finding.verdict == Verdict::Failed).count() {
+        0 => Ok(()),
+        failed => refuse!("{failed} of {} checks failed: see above", found.len()),
     }
 }
 
 /// What a provider is told before it offers something.
 pub(crate) fn before_offer(context: &Context) -> anyhow::Result<()> {
     let config = Config::load(&context.home)?;
-    let found = of_host(context, &config).into_iter().filter(|finding| finding.verdict != Verdict::Ok);
-    found.for_each(|finding| note(format_args!("note: {}", sentence(&finding))));
+    for finding in of_host(context, &config).iter().filter(|finding| finding.verdict != Verdict::Ok) {
+        let remedy = finding.remedy.as_ref().map(|remedy| format!("; {remedy}"));
+        note!("note: {}: {}{}", finding.part, finding.detail, remedy.unwrap_or_default());
+    }
     Ok(())
 }
 
@@ -108,7 +104,10 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
         }
     }
     match &node {
-        Some(client) => found.extend(of_node(client, sells).await?),
+        Some(client) => {
+            found.push(doctor::versions(Some(&client.status().await?)));
+            found.push(doctor::reach(&client.reach().await?, sells));
+        }
         None => found.extend([
             doctor::versions(None),
             host::ports(&config.p2p.listen),
@@ -143,25 +142,11 @@ async fn contracts(context: &Context) -> anyhow::Result<Vec<Finding>> {
     Ok(found)
 }
 
-async fn of_node(client: &ApiClient, sells: bool) -> anyhow::Result<[Finding; 2]> {
-    let status: Status = client.status().await?;
-    let reach: ReachReport = client.reach().await?;
-    Ok([doctor::versions(Some(&status)), doctor::reach(&reach, sells)])
-}
-
 /// All endpoints at once: one that is silent keeps the others from nothing.
 async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointSight, ChainError>>> {
     let deployment = Deployment::read(&config.chain.deployment)?;
-    let ask = |url: &str| {
-        let (url, deployment) = (url.to_owned(), deployment.clone());
-        tokio::spawn(async move { look_at_endpoint(&url, &deployment, ANSWER_WITHIN).await })
-    };
-    let asked: Vec<_> = config.chain.rpc_urls().into_iter().map(ask).collect();
-    let mut looks = Vec::new();
-    for look in asked {
-        looks.push(look.await?);
-    }
-    Ok(looks)
+    let ask = |url| look_at_endpoint(url, &deployment, ANSWER_WITHIN);
+    Ok(futures::future::join_all(config.chain.rpc_urls().into_iter().map(ask)).await)
 }
 
 /// The settings outside the backend for which a node needs AWS.
@@ -178,12 +163,7 @@ async fn of_aws(sdk: &dyn Sdk, wallet: &WalletConfig, provider: Option<&Provider
     }
     let spot_host = provider.and_then(|provider| provider.spot_host.as_ref());
     if let Some(Err(error)) = spot_host.map(|host| host.notices(sdk)) {
-        found.push(Finding::of(
-            "spot host",
-            Verdict::Failed,
-            error.problem().to_owned(),
-            error.remedy().to_owned(),
-        ));
+        found.push(failed("spot host", &error));
     }
     found
 }
@@ -203,13 +183,10 @@ fn of_host(context: &Context, config: &Config) -> Vec<Finding> {
 }
 
 async fn machines(context: &Context, config: &Config, provider: &ProviderConfig) -> Finding {
-    let failed = |error: &AdapterError| {
-        Finding::of("machines", Verdict::Failed, error.problem().to_owned(), error.remedy().to_owned())
-    };
     if let Some(hypervisor) = &provider.hypervisor {
         return match try_boot(hypervisor).await {
             Ok(trial) => doctor::booted(&trial.image, &trial.accel, trial.took),
-            Err(error) => failed(&error),
+            Err(error) => failed("machines", &error),
         };
     }
     // A cloud's machine costs money: its permissions are tried instead.
@@ -228,15 +205,12 @@ async fn machines(context: &Context, config: &Config, provider: &ProviderConfig)
     };
     match checked {
         Ok(()) => Finding::ok("machines", "the cloud lets this node start machines"),
-        Err(error) => failed(&error),
+        Err(error) => failed("machines", &error),
     }
 }
 
-fn sentence(finding: &Finding) -> String {
-    match &finding.remedy {
-        Some(remedy) => format!("{}: {}; {remedy}", finding.part, finding.detail),
-        None => format!("{}: {}", finding.part, finding.detail),
-    }
+fn failed(part: &'static str, error: &AdapterError) -> Finding {
+    Finding::of(part, Verdict::Failed, error.problem().to_owned(), error.remedy().to_owned())
 }
 
 /// The name of a check for people. Programs match on `part`.
@@ -251,12 +225,12 @@ fn list(found: &[Finding]) -> String {
         Verdict::Failed => "FAILED",
         Verdict::Skipped => "-",
     };
-    let rows =
-        found.iter().map(|one| vec![label(one).to_owned(), word(one.verdict).to_owned(), one.detail.clone()]);
+    let table = Table::of(found).column("part", label).column("", |one| word(one.verdict));
     let mut remedies: Vec<_> =
         found.iter().filter_map(|one| Some(format!("\n{}: {}", label(one), one.remedy.as_ref()?))).collect();
     remedies.dedup();
-    std::iter::once(table(&["part", "", "seen"], rows)).chain(remedies).collect::<Vec<_>>().join("\n")
+    remedies.insert(0, table.column("seen", |one| &one.detail).to_string());
+    remedies.join("\n")
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ use sublet_market::{
 use super::{bill::current, network_file::NetworkFile};
 use crate::{
     context::Context,
-    output::{Column, Room, fitted, short},
+    output::{Room, or_empty},
+    table::Table,
     target::Leases,
     values::time,
 };
@@ -203,26 +204,18 @@ fn by_kind(lines: &[(Charge, i128)]) -> Vec<(What, Change)> {
     sums
 }
 
-const COLUMNS: [Column; 7] =
-    [("time", 0), ("what", 0), ("wallet", 0), ("market", 0), ("lease", 3), ("with", 4), ("transaction", 2)];
-
 fn list(room: Room, all: &[Movement]) -> String {
-    if all.is_empty() {
-        return "no transfers yet".into();
-    }
-    let hex = |value: String| if room.is_wide() { value } else { short(&value) };
-    let rows = all.iter().map(|movement| {
-        vec![
-            time(movement.at),
-            movement.what.to_string(),
-            movement.wallet.write(about),
-            movement.market.write(about),
-            movement.lease.map(|lease| hex(lease.to_string())).unwrap_or_default(),
-            movement.with.map(|with| hex(with.to_string())).unwrap_or_default(),
-            movement.url.clone().filter(|_| room.is_wide()).unwrap_or_else(|| hex(movement.tx.to_string())),
-        ]
-    });
-    fitted(room, &COLUMNS, rows.collect())
+    Table::within(room, all)
+        .column("time", |one| time(one.at))
+        .column("what", |one| one.what)
+        .column("wallet", |one| one.wallet.write(about))
+        .column("market", |one| one.market.write(about))
+        .optional("lease", 3, |one| or_empty(one.lease.map(|lease| room.hex(lease))))
+        .optional("with", 4, |one| or_empty(one.with.map(|with| room.hex(with))))
+        .optional("transaction", 2, |one| {
+            one.url.clone().filter(|_| room.is_wide()).unwrap_or(room.hex(one.tx))
+        })
+        .or("no transfers yet")
 }
 
 /// Nothing in it has a comma or a quotation mark.
@@ -230,8 +223,8 @@ fn csv(all: &[Movement]) -> String {
     let head = "time,what,wallet,market,lease,with,transaction".to_owned();
     let rows = all.iter().map(|movement| {
         let Movement { at, what, wallet, market, lease, with, tx, .. } = movement;
-        let lease = lease.map(|lease| lease.to_string()).unwrap_or_default();
-        let with = with.map(|with| with.to_string()).unwrap_or_default();
+        let lease = or_empty(*lease);
+        let with = or_empty(*with);
         format!("{},{what},{},{},{lease},{with},{tx}", time(*at), wallet.write(plain), market.write(plain))
     });
     std::iter::once(head).chain(rows).collect::<Vec<_>>().join("\n")

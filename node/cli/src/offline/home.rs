@@ -1,18 +1,19 @@
 //! `sublet home`
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::client::ClientError;
 use sublet_daemon::config::Config;
 use sublet_keys::passphrase::{self, Passphrase, Sources};
 use sublet_store::Store;
 
 use super::{backup, unlock::patiently};
 use crate::{
-    context::Context,
-    output::{facts, note},
+    context::{Context, is_down},
+    output::note,
+    table::Facts,
 };
 
 /// The environment variable with a backup's passphrase.
@@ -64,10 +65,8 @@ impl BackupArgs {
             None if passphrase::can_ask() => ask("Passphrase of the backup: ")?,
             given => given,
         };
-        passphrase.ok_or_else(|| {
-            anyhow::anyhow!(
-                "a backup needs a passphrase: name a file with --passphrase-file, or set {VARIABLE}"
-            )
+        passphrase.with_context(|| {
+            format!("a backup needs a passphrase: name a file with --passphrase-file, or set {VARIABLE}")
         })
     }
 }
@@ -82,13 +81,13 @@ async fn back_up(context: &Context, args: BackupArgs) -> anyhow::Result<()> {
     });
     let files = patiently(written).await??;
     let data = json!({ "file": args.file, "files": files });
-    context.output.print(&data, |_| {
-        facts(&[("backup", args.file.display().to_string()), ("files", files.join(", "))])
-    })?;
+    context
+        .output
+        .print(&data, |_| Facts::of("backup", args.file.display()).row("files", files.join(", ")))?;
     note("keep the passphrase in another place than the file: without it nobody can open the backup");
     let outside = outside(context);
     if !outside.is_empty() {
-        note(format!("not in the backup, as it lies outside of the home: {}", outside.join(", ")));
+        note!("not in the backup, as it lies outside of the home: {}", outside.join(", "));
     }
     Ok(())
 }
@@ -113,26 +112,17 @@ impl Drop for TemporaryCopy {
 
 /// The store as it is now: by the node, if one runs, as nobody else can open the file then.
 async fn copy_store(context: &Context) -> anyhow::Result<Option<TemporaryCopy>> {
-    let copied = match context.client() {
-        Ok(client) => client.copy_store().await,
-        Err(error) => Err(error),
-    };
-    match copied {
+    let store = context.home.store();
+    match async { context.client()?.copy_store().await }.await {
         Ok(copy) => Ok(Some(TemporaryCopy(copy.path))),
-        Err(ClientError::NotRunning { .. } | ClientError::Stranger { .. }) => {
-            copy_closed(&context.home.store())
+        Err(error) if !is_down(&error) => Err(error.into()),
+        Err(_) if !store.exists() => Ok(None),
+        Err(_) => {
+            let copy = TemporaryCopy(store.with_extension(format!("{}.redb", std::process::id())));
+            Store::open(&store)?.copy_to(&copy.0)?;
+            Ok(Some(copy))
         }
-        Err(error) => Err(error.into()),
     }
-}
-
-fn copy_closed(store: &Path) -> anyhow::Result<Option<TemporaryCopy>> {
-    if !store.exists() {
-        return Ok(None);
-    }
-    let copy = TemporaryCopy(store.with_extension(format!("{}.redb", std::process::id())));
-    Store::open(store)?.copy_to(&copy.0)?;
-    Ok(Some(copy))
 }
 
 async fn restore(context: &Context, args: BackupArgs) -> anyhow::Result<()> {
@@ -143,11 +133,9 @@ async fn restore(context: &Context, args: BackupArgs) -> anyhow::Result<()> {
     let files = patiently(restored).await??;
     let home = context.home.path().display().to_string();
     context.output.print(&json!({ "home": home, "files": files }), |_| {
-        facts(&[
-            ("home", home.clone()),
-            ("files", files.join(", ")),
-            ("next", format!("sublet node start --home {home}")),
-        ])
+        Facts::of("home", &home)
+            .row("files", files.join(", "))
+            .row("next", format!("sublet node start --home {home}"))
     })?;
     note(
         "this is the same node as the one that was backed up, with the same keys: if that one still runs, here or \

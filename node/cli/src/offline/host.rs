@@ -3,17 +3,26 @@
 use alloy_primitives::B256;
 use anyhow::Context as _;
 use serde_json::json;
-use sublet_adapter::{Connection, Finding, backend::examine};
+use sublet_adapter::{Connection, Finding, Owner, backend::examine};
 use sublet_adapter_hypervisor::examine_host;
-use sublet_daemon::{backend, config::Config, identity};
+use sublet_daemon::{
+    backend,
+    config::{Config, ProviderConfig},
+    identity,
+};
 
 use crate::{context::Context, output::note};
 
-pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
+/// The home's `[provider]` section, and the owner of its machines.
+pub(super) fn provider(context: &Context) -> anyhow::Result<(ProviderConfig, Owner)> {
     let config = Config::load(&context.home)?;
     let owner = identity::owner(&context.home, &config)?;
-    let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-    let adapter = backend::open(provider, owner, context.sdk)?;
+    Ok((config.provider.context("node.toml has no [provider] section")?, owner))
+}
+
+pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
+    let (provider, owner) = provider(context)?;
+    let adapter = backend::open(&provider, owner, context.sdk)?;
     let (findings, warnings) = match &provider.hypervisor {
         Some(hypervisor) => {
             let report =
@@ -31,25 +40,23 @@ pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
         let all: Vec<&str> = findings.iter().map(|finding| finding.what.as_str()).collect();
         return context.output.print(&json!({ "ready": true, "found": all, "warnings": warnings }), |_| {
             let found = all.iter().map(|what| format!("ok  {what}\n"));
-            found.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect()
+            found.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect::<String>()
         });
     }
     for finding in &findings {
         match &finding.fault {
-            None => note(format_args!("ok       {}", finding.what)),
-            Some(fault) => note(format_args!("missing  {}: {fault}", finding.what)),
+            None => note!("ok       {}", finding.what),
+            Some(fault) => note!("missing  {}: {fault}", finding.what),
         }
     }
     for warning in &warnings {
-        note(format_args!("warning  {warning}"));
+        note!("warning  {warning}");
     }
     let missing: Vec<&str> = faults.iter().map(|finding| finding.what.as_str()).collect();
     anyhow::bail!("this host cannot run machines yet; missing: {}", missing.join("; "))
 }
 
 pub(crate) async fn console(context: &Context, lease: B256) -> anyhow::Result<Connection> {
-    let config = Config::load(&context.home)?;
-    let owner = identity::owner(&context.home, &config)?;
-    let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-    Ok(backend::open(provider, owner, context.sdk)?.capabilities().console()?.console(lease).await?)
+    let (provider, owner) = provider(context)?;
+    Ok(backend::open(&provider, owner, context.sdk)?.capabilities().console()?.console(lease).await?)
 }

@@ -21,7 +21,8 @@ use sublet_daemon::config::Config;
 use crate::{
     context::Context,
     devnet::market::default_images,
-    output::{facts, note, table},
+    output::{note, or_empty},
+    table::{Facts, Table},
     values,
 };
 
@@ -114,17 +115,14 @@ impl ImageCommand {
         let (dir, qemu_img) = places(self.dir, context)?;
         match self.action {
             Action::List => {
-                images::faults(&dir).iter().for_each(|fault| note(format!("warning: {fault}")));
+                images::faults(&dir).iter().for_each(|fault| note!("warning: {fault}"));
                 context.output.print(&images::list(&dir), |images| list(images, &dir))
             }
             Action::Build { name } => {
                 images::build(&dir, &name)?;
                 context.output.print(&images::verify(&dir, &name)?, show)
             }
-            Action::Import(args) => {
-                let image = import(&dir, qemu_img, args).await?;
-                context.output.print(&image, show)
-            }
+            Action::Import(args) => context.output.print(&import(&dir, qemu_img, args).await?, show),
             Action::Verify { name } => context.output.print(&images::verify(&dir, &name)?, show),
             Action::Measure { image, vcpus } => print_measurement(context, &dir, &image, vcpus),
             Action::Remove { name } => {
@@ -144,12 +142,10 @@ fn print_measurement(context: &Context, dir: &Path, image: &Path, vcpus: u32) ->
     let emulated = images.emulated.and_then(|emulated| emulated.with_vcpus(vcpus));
     let all = json!({ "vcpus": vcpus, "measurement": measurement, "emulated": emulated, "images": images });
     context.output.print(&all, |_| {
-        facts(&[
-            ("vcpus", vcpus.to_string()),
-            ("measurement", measurement.to_string()),
-            ("if emulated", emulated.map(|emulated| emulated.to_string()).unwrap_or_default()),
-            ("in a sealed document", images.hardware.to_string()),
-        ])
+        Facts::of("vcpus", vcpus)
+            .row("measurement", measurement)
+            .row("if emulated", or_empty(emulated))
+            .row("in a sealed document", &images.hardware)
     })
 }
 
@@ -243,32 +239,24 @@ async fn fetch(address: &str, to: &mut File) -> anyhow::Result<()> {
 }
 
 fn list(images: &[Image], dir: &Path) -> String {
-    if images.is_empty() {
-        return format!("no images in {}: build one with `sublet image build debian-12`", dir.display());
-    }
-    let rows = images.iter().map(|image| {
-        vec![
-            image.name.clone(),
-            image.version.clone(),
-            image.boot.to_string(),
-            image.user.clone(),
-            format!("{}MiB, {}GiB disk", image.min_memory_mib, image.min_disk_gib),
-            if image.cloud_init { "yes" } else { "no" }.to_owned(),
-            image.digest.clone(),
-        ]
-    });
-    table(&["name", "version", "boots by", "login", "at least", "user data", "digest"], rows)
+    Table::of(images)
+        .column("name", |image| &image.name)
+        .column("version", |image| &image.version)
+        .column("boots by", |image| &image.boot)
+        .column("login", |image| &image.user)
+        .column("at least", |image| format!("{}MiB, {}GiB disk", image.min_memory_mib, image.min_disk_gib))
+        .column("user data", |image| if image.cloud_init { "yes" } else { "no" })
+        .column("digest", |image| &image.digest)
+        .or(format!("no images in {}: build one with `sublet image build debian-12`", dir.display()))
 }
 
-fn show(image: &Image) -> String {
+fn show(image: &Image) -> Facts {
     let also = if image.is_confidential() { format!(", confidential={}", image.name) } else { String::new() };
-    facts(&[
-        ("name", image.name.clone()),
-        ("version", image.version.clone()),
-        ("digest", image.digest.clone()),
-        ("source", image.source.clone()),
-        ("offered as", format!("image={}{also}", image.name)),
-    ])
+    Facts::of("name", &image.name)
+        .row("version", &image.version)
+        .row("digest", &image.digest)
+        .row("source", &image.source)
+        .row("offered as", format!("image={}{also}", image.name))
 }
 
 #[cfg(test)]
@@ -298,7 +286,7 @@ mod tests {
             assert_eq!((source, name_of_container(reference).as_str()), (is, name));
         }
         assert_eq!(container("debian.qcow2"), None);
-        assert_eq!(values::sha256(&format!("sha256:{}", "a".repeat(64))), Ok("a".repeat(64)));
-        assert!(values::sha256("abc").unwrap_err().contains("64"));
+        assert_eq!(values::sha256(&format!("sha256:{}", "a".repeat(64))).unwrap(), "a".repeat(64));
+        assert!(values::sha256("abc").unwrap_err().to_string().contains("64"));
     }
 }

@@ -6,7 +6,6 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sublet_adapter_incus::{Incus, Place};
-use sublet_daemon::{config::Config, identity};
 
 use crate::context::Context;
 
@@ -45,10 +44,8 @@ pub(crate) struct To {
 
 impl IncusCommand {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let config = Config::load(&context.home)?;
-        let owner = identity::owner(&context.home, &config)?;
-        let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-        let mut settings = provider.incus.clone().context("node.toml has no [provider.incus] section")?;
+        let (provider, owner) = super::host::provider(context)?;
+        let mut settings = provider.incus.context("node.toml has no [provider.incus] section")?;
         match self {
             Self::Move { lease, to: To { member, pool } } => {
                 let lease = context.lease_id(&lease).await?;

@@ -1,7 +1,6 @@
 //! `sublet init`
 
 mod aws;
-mod typed;
 
 use std::path::{Path, PathBuf};
 
@@ -18,18 +17,13 @@ use super::{
     join::{MarketArgs, WalletArgs, make_home},
     setup::{Backend, ProviderSetup, Setup},
 };
-use crate::{
-    context::Context,
-    output::{facts, note},
-    values,
-};
+use crate::{context::Context, explicit::Explicit, output::note, table::Facts, values};
 
 /// Create a home: configuration, wallet, node key.
 #[derive(Debug, Args)]
 pub(crate) struct Init {
-    // First: clap removes the values of the other fields as it reads them.
     #[command(flatten)]
-    typed: typed::Typed,
+    explicit: Explicit,
     #[command(flatten)]
     market: MarketArgs,
     #[command(flatten)]
@@ -79,10 +73,10 @@ pub(crate) struct Init {
 /// What machines are to reach: the internet, where this host can keep them from everything else.
 async fn network() -> Network {
     let Some(why) = namespaces_fault(Path::new("/proc/self/exe")).await else { return Network::Internet };
-    note(format!(
+    note!(
         "note: machines get no network, as this host cannot isolate them: {why}. Once it can, set network = \"internet\" in \
          node.toml"
-    ));
+    );
     Network::None
 }
 
@@ -124,11 +118,13 @@ impl Init {
         };
         let provider = backend.map(|backend| ProviderSetup { claim_every: "1h".into(), backend });
         let (maker, wallet) = (self.wallet.maker, self.wallet.wallet(context.sdk).await?);
+        // A typed flag wins over the chain's preset, even if it equals the default.
+        let has_depth = self.explicit.has("confirmations");
         let setup = Setup {
-            poll: if self.typed.poll { self.poll.to_string() } else { market.poll.clone() },
-            confirmations: if self.typed.confirmations { self.confirmations } else { market.confirmations },
+            poll: if self.explicit.has("poll") { self.poll.to_string() } else { market.poll.clone() },
+            confirmations: if has_depth { self.confirmations } else { market.confirmations },
             // A tag would undercut the depth that was asked for.
-            finality: if self.typed.confirmations { Finality::Depth } else { market.finality },
+            finality: if has_depth { Finality::Depth } else { market.finality },
             wallet,
             passphrase_file: self.wallet.passphrase.passphrase_file,
             maker,
@@ -144,13 +140,11 @@ impl Init {
             } else {
                 format!("put the market's deployment file at {home}/deployment.json, then ")
             };
-            let mut rows = vec![("home", home.clone()), ("address", address.to_string())];
-            let approve = maker.map(|maker| {
-                rows.push(("trades for", maker.to_string()));
-                format!("`sublet wallet operator approve {address}` in the home of {maker}, then ")
-            });
-            let approve = approve.unwrap_or_default();
-            format!("{}\nnext: {deployment}{approve}{permit}`sublet node start --home {home}`", facts(&rows))
+            let facts = Facts::of("home", &home).row("address", address).rows("trades for", maker);
+            let approve =
+                |maker| format!("`sublet wallet operator approve {address}` in the home of {maker}, then ");
+            let approve = maker.map(approve).unwrap_or_default();
+            format!("{facts}\nnext: {deployment}{approve}{permit}`sublet node start --home {home}`")
         })
     }
 }

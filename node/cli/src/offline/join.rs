@@ -68,22 +68,11 @@ impl MarketArgs {
             return Ok(Setup {
                 rpc_url: self.rpc_url.clone().unwrap_or(defaults.rpc_url),
                 bootstrap: self.bootstrap.clone(),
-                listen: self.listen(),
+                listen: listen_or_free(&self.listen),
                 ..Setup::of_market(self.deployment.as_deref().map(Deployment::read).transpose()?)
             });
         };
-        let file = network_source::load(source, self.publisher).await?;
-        if self.publisher.is_none() {
-            note(format_args!(
-                "note: the network file is signed by {}: compare that with what its publisher says elsewhere",
-                file.publisher
-            ));
-        }
-        Ok(self.setup_of(file))
-    }
-
-    fn listen(&self) -> Vec<String> {
-        if self.listen.is_empty() { free_listen() } else { self.listen.clone() }
+        Ok(self.setup_of(network_source::load_to_join(source, self.publisher).await?))
     }
 
     /// The same for a network file that is read already.
@@ -97,18 +86,21 @@ impl MarketArgs {
             fallback_rpc_urls: rpc_urls.collect(),
             bootstrap: self.bootstrap.iter().cloned().chain(network.bootstrap).collect(),
             network: Some(file),
-            listen: self.listen(),
+            listen: listen_or_free(&self.listen),
             ..Setup::of_market(Some(network.deployment))
         }
     }
 }
 
-/// The usual addresses, on the first port from the usual one on that no other node of this host has.
-pub(crate) fn free_listen() -> Vec<String> {
+/// The given addresses, or else the usual ones, on the first port from the usual one on that no other node of this host has.
+pub(crate) fn listen_or_free(given: &[String]) -> Vec<String> {
+    if !given.is_empty() {
+        return given.to_vec();
+    }
     let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::UNSPECIFIED, *port)).is_ok();
     let port = (PORT..PORT + PORTS_TRIED).find(is_free).unwrap_or(PORT);
     if port != PORT {
-        note(format_args!("note: port {PORT} is taken, so this node listens on {port}"));
+        note!("note: port {PORT} is taken, so this node listens on {port}");
     }
     let (usual, free) = (format!("/{PORT}"), format!("/{port}"));
     DEFAULT_LISTEN.iter().map(|address| address.replace(&usual, &free)).collect()
@@ -212,11 +204,11 @@ pub(crate) async fn make_home(context: &Context, setup: Setup) -> anyhow::Result
     let made = tokio::task::spawn_blocking(move || init(&at, &setup));
     let address = unlock::patiently(made).await??;
     if is_plain {
-        note(format!(
+        note!(
             "note: the wallet's key is in a plain file, {} (mode 0600): whoever can read it controls the wallet; `sublet \
              wallet encrypt` protects it with a passphrase",
             context.home.wallet_key().display()
-        ));
+        );
     }
     Ok(address)
 }

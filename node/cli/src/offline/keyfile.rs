@@ -15,12 +15,7 @@ use super::{
     keystore::given_or_asked,
     unlock::{self, PassphraseArgs},
 };
-use crate::{
-    context::Context,
-    errors::Refused,
-    output::{facts, note},
-    target::Leases,
-};
+use crate::{context::Context, errors::refuse, output::note, table::Facts, target::Leases};
 
 /// A key file and what protects it.
 #[derive(Debug, Args)]
@@ -55,18 +50,15 @@ impl FileArgs {
     pub(crate) async fn import(self, context: &Context) -> anyhow::Result<()> {
         let config = Config::load(&context.home)?;
         if background::running(&context.home).is_some() {
-            return Err(
-                Refused("the node signs with the old key: run `sublet node stop` first".into()).into()
-            );
+            refuse!("the node signs with the old key: run `sublet node stop` first");
         }
         let old = Stored::find(&context.home, &config.wallet)?.address(context.sdk).await?;
         if let Some(lease) = running_lease(context).await? {
-            return Err(Refused(format!(
+            refuse!(
                 "the lease {} needs the old key until it ends: `sublet lease close` ends it; or make another home for the \
                  new key, with `sublet init --keystore`",
                 lease.id
-            ))
-            .into());
+            );
         }
         // A plain key has 64 digits in it; anything else is a keystore.
         let new = match read_wallet_key(&self.file) {
@@ -86,9 +78,7 @@ impl FileArgs {
     fn say(&self, context: &Context, address: Address, kept: &[String]) -> anyhow::Result<()> {
         let file = self.file.display().to_string();
         context.output.print(&json!({ "address": address, "file": file, "old": kept }), |_| {
-            let mut rows = vec![("address", address.to_string()), ("file", file.clone())];
-            rows.extend(kept.iter().map(|old| ("the old key", old.clone())));
-            facts(&rows)
+            Facts::of("address", address).row("file", &file).rows("the old key", kept)
         })
     }
 }

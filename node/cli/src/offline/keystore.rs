@@ -12,10 +12,7 @@ use sublet_keys::{
 };
 
 use super::unlock::{self, PassphraseArgs};
-use crate::{
-    context::Context,
-    output::{facts, note},
-};
+use crate::{context::Context, output::note, table::Facts};
 
 pub(crate) async fn encrypt(context: &Context, args: &PassphraseArgs) -> anyhow::Result<()> {
     let config = Config::load(&context.home)?;
@@ -84,7 +81,7 @@ pub(crate) fn given_or_asked(
 fn say_where(context: &Context, address: Address, hint: &str) -> anyhow::Result<()> {
     let keystore = Home::keystore(&context.home).display().to_string();
     context.output.print(&json!({ "address": address, "keystore": keystore }), |_| {
-        facts(&[("address", address.to_string()), ("keystore", keystore.clone())])
+        Facts::of("address", address).row("keystore", &keystore)
     })?;
     note(hint);
     Ok(())

@@ -11,8 +11,9 @@ use sublet_market::{MarketEvent, Migration, amount::about, migration::charge};
 
 use crate::{
     context::Context,
-    output::{Column, Room, fitted, short},
-    values::{self, time},
+    output::Room,
+    table::Table,
+    values::{Id, time},
 };
 
 /// Machines over their whole lives, wherever they have run.
@@ -24,8 +25,7 @@ pub(crate) enum MachineCommand {
     /// signed.
     History {
         /// Machine name, or the id or id prefix of any of its leases, including another account's.
-        #[arg(value_parser = values::id)]
-        lease: String,
+        lease: Id,
         /// Verify the signatures, and that the records form one chain without conflicts.
         #[arg(long)]
         verify: bool,
@@ -63,10 +63,7 @@ struct Place {
 impl MachineCommand {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let Self::History { lease, verify } = self;
-        let id = match lease.parse::<B256>() {
-            Ok(id) => id,
-            Err(_) => context.lease_id(&lease).await?,
-        };
+        let id = context.lease_id(&lease).await?;
         let (_, chain) = context.reader().await?;
         let named = chain.moves_of(id).await?;
         let machine = named.first().map_or(id, |moved| moved.migration.machine);
@@ -159,22 +156,15 @@ fn is_charged_as_leased(record: &Migration, rate: u64, since: Option<u64>) -> bo
     since.is_some_and(|since| record.charge == charge(record.performance, rate, since, record.stopped_at))
 }
 
-const COLUMNS: [Column; 6] =
-    [("since", 0), ("until", 0), ("provider", 0), ("lease", 0), ("charged", 1), ("record", 2)];
-
 fn text(room: Room, life: &Life) -> String {
-    let hex = |value: String| if room.is_wide() { value } else { short(&value) };
-    let rows = life.places.iter().map(|place| {
-        vec![
-            place.since.map_or_else(|| "not yet".to_owned(), time),
-            place.until.map_or_else(|| "now".to_owned(), time),
-            hex(place.provider.to_string()),
-            hex(place.lease.to_string()),
-            about(place.charged.0),
-            place.record.as_ref().map(|record| hex(record.tx.to_string())).unwrap_or_default(),
-        ]
-    });
-    let table = fitted(room, &COLUMNS, rows.collect());
+    let table = Table::within(room, &life.places)
+        .column("since", |place| place.since.map_or_else(|| "not yet".to_owned(), time))
+        .column("until", |place| place.until.map_or_else(|| "now".to_owned(), time))
+        .column("provider", |place| room.hex(place.provider))
+        .column("lease", |place| room.hex(place.lease))
+        .optional("charged", 1, |place| about(place.charged.0))
+        .optional("record", 2, |place| place.record.as_ref().map(|it| room.hex(it.tx)).unwrap_or_default())
+        .to_string();
     match &life.contradictions {
         None => table,
         Some(wrong) if wrong.is_empty() => {

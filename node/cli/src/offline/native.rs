@@ -1,7 +1,5 @@
 //! The chain's own currency, in which transactions are paid.
 
-use sublet_chain::Deployment;
-use sublet_daemon::config::Config;
 use sublet_market::amount::about;
 
 use crate::context::Context;
@@ -13,9 +11,7 @@ pub(crate) struct Native(&'static str);
 impl Native {
     /// That of the home's chain, as far as it is a known one.
     pub(crate) fn of(context: &Context) -> Self {
-        let config = Config::load(&context.home).ok();
-        let deployment = config.and_then(|config| Deployment::read(&config.chain.deployment).ok());
-        Self(match deployment.map(|deployment| deployment.chain_id) {
+        Self(match context.deployment().ok().map(|deployment| deployment.chain_id) {
             // Ethereum, its test networks, the largest chains above it, and development chains.
             Some(1 | 10 | 324 | 8453 | 31337 | 42161 | 59144 | 560_048 | 11_155_111) => "ETH",
             Some(84_532 | 421_614 | 11_155_420) => "ETH",

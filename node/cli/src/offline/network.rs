@@ -17,19 +17,14 @@ use sublet_keys::{Stored, passphrase::Passphrase};
 use super::{
     background::{self, NodeArgs},
     chain::{deploy_into, note_faults},
-    join::{WalletArgs, free_listen, make_home, passphrase_of},
+    join::{WalletArgs, listen_or_free, make_home, passphrase_of},
     network_file::{self, Network, NetworkFile},
-    network_source::{load, read},
+    network_source::{self, load},
     network_update::Update,
     public_faucet::PublicFaucet,
     setup::Setup,
 };
-use crate::{
-    context::Context,
-    errors::{Refused, Shown},
-    output::{facts, note},
-    values,
-};
+use crate::{context::Context, errors::Shown, output::note, table::Facts, values};
 
 /// Network files: what others join this market with.
 #[derive(Debug, Subcommand)]
@@ -111,20 +106,14 @@ impl NetworkCommand {
             Self::Create(command) => command.run(context).await,
             Self::Faucet(command) => command.run(context).await,
             Self::Show(source) => {
-                let file = load(&source.from, source.publisher).await?;
-                context.output.print(&file, describe)
+                context.output.print(&load(&source.from, source.publisher).await?, describe)
             }
             Self::Verify(source) => verify(context, &source).await,
             Self::Update(command) => Box::pin(command.run(context)).await,
             Self::Export { out } => {
                 context.home.require()?;
-                let kept = NetworkFile::of_home(&context.home);
-                let text = read(&kept).map_err(|_| {
-                    Refused(
-                        "this home has not joined by a network file: `sublet network create` writes one of its own".into(),
-                    )
-                })?;
-                let file = NetworkFile::read(&text, None)?;
+                let none = "this home has not joined by a network file: `sublet network create` writes one of its own";
+                let file = network_source::of_home(context, none)?;
                 file.write(&out)?;
                 context.output.print(&file, |file| written(file, &out))
             }
@@ -182,7 +171,7 @@ impl Create {
         let setup = Setup {
             rpc_url: rpc_urls.next().unwrap_or_default(),
             fallback_rpc_urls: rpc_urls.collect(),
-            listen: if self.listen.is_empty() { free_listen() } else { self.listen.clone() },
+            listen: listen_or_free(&self.listen),
             wallet,
             passphrase_file: self.wallet.passphrase.passphrase_file.clone(),
             ..Setup::default()
@@ -208,13 +197,13 @@ impl Create {
             Ok(()) | Err(ChainError::NotADevnet { .. }) => {}
             Err(error) => return Err(error.into()),
         }
-        note(format_args!("deploying the contracts to {url}…"));
+        note!("deploying the contracts to {url}…");
         let options = DeployOptions { token: self.token, ..DeployOptions::default() };
         let deployed = deploy_into(&config.chain.deployment, url, signer, options).await;
         let (deployment, _) = deployed.context("no market yet; the same command goes on from here")?;
         deployment.unit().adopt();
         if self.token.is_none() {
-            note(format_args!("the wallet {address} holds all {} that there are", deployment.symbol));
+            note!("the wallet {address} holds all {} that there are", deployment.symbol);
         }
         Ok(())
     }
@@ -225,18 +214,14 @@ fn written(file: &NetworkFile, out: &Path) -> String {
     format!("{}\n\njoin it:  sublet up --network {path} --publisher {}", describe(file), file.publisher)
 }
 
-fn describe(file: &NetworkFile) -> String {
-    let network = &file.network;
-    let mut rows = vec![
-        ("network", network.name.clone()),
-        ("publisher", file.publisher.clone()),
-        ("chain", format!("{} at {}", network.deployment.chain_id, network.rpc_urls.join(", "))),
-        ("market", format!("{} in {}", network.deployment.market, network.deployment.symbol)),
-        ("peers", network.bootstrap.join(", ")),
-    ];
-    rows.extend(network.faucet.clone().map(|page| ("faucet", page)));
-    rows.extend(network.explorer.clone().map(|page| ("explorer", page)));
-    facts(&rows)
+fn describe(NetworkFile { network, publisher, .. }: &NetworkFile) -> Facts {
+    Facts::of("network", &network.name)
+        .row("publisher", publisher)
+        .row("chain", format!("{} at {}", network.deployment.chain_id, network.rpc_urls.join(", ")))
+        .row("market", format!("{} in {}", network.deployment.market, network.deployment.symbol))
+        .row("peers", network.bootstrap.join(", "))
+        .rows("faucet", &network.faucet)
+        .rows("explorer", &network.explorer)
 }
 
 /// What one endpoint says of the market.

@@ -10,6 +10,7 @@ use libp2p::PeerId;
 use sublet_base::text_file;
 
 use super::network_file::{self, NetworkFile};
+use crate::{context::Context, errors::refuse, output::note};
 
 /// A server that has not sent so little by then will not.
 const FETCH_WITHIN: Duration = Duration::from_secs(20);
@@ -25,6 +26,24 @@ pub(crate) async fn load(from: &str, publisher: Option<PeerId>) -> anyhow::Resul
     };
     let text = text.with_context(|| format!("cannot get the network file {from}"))?;
     NetworkFile::read(&text, publisher).with_context(|| format!("the network file {from} is not used"))
+}
+
+/// [`load`] for a file that a home is to use. Without a known publisher, the user is told to check who has signed it.
+pub(super) async fn load_to_join(from: &str, publisher: Option<PeerId>) -> anyhow::Result<NetworkFile> {
+    let file = load(from, publisher).await?;
+    if publisher.is_none() {
+        let signer = &file.publisher;
+        note!(
+            "note: the network file is signed by {signer}: compare that with what its publisher says elsewhere"
+        );
+    }
+    Ok(file)
+}
+
+/// The file that the home has joined by. `none` is the refusal for a home without one.
+pub(super) fn of_home(context: &Context, none: &str) -> anyhow::Result<NetworkFile> {
+    let Ok(text) = read(&NetworkFile::of_home(&context.home)) else { refuse!("{none}") };
+    Ok(NetworkFile::read(&text, None)?)
 }
 
 /// A file of this path, or one that the host has under this name.

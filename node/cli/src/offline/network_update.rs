@@ -11,11 +11,14 @@ use sublet_store::Store;
 
 use super::{
     network_file::NetworkFile,
-    network_source::{load, read},
+    network_source::{load_to_join, of_home},
     reader::chain_options,
     unlock,
 };
-use crate::{context::Context, errors::Refused, output::note};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+};
 
 /// The contracts to use from now on.
 #[derive(Debug, Args)]
@@ -42,9 +45,7 @@ impl Update {
         let config = Config::load(&context.home)?;
         if context.node_if_running().await?.is_some() {
             let stop = context.command("node stop");
-            return Err(
-                Refused(format!("the node is running: stop it with `{stop}`; its machines go on")).into()
-            );
+            refuse!("the node is running: stop it with `{stop}`; its machines go on");
         }
         let own = Deployment::read(&config.chain.deployment)?;
         let (wanted, network) = self.wanted(context, &own).await?;
@@ -60,7 +61,13 @@ impl Update {
             let key = unlock::address(context).await?;
             let left = Box::pin(switch.leftovers(config.wallet.maker.unwrap_or(key), key)).await?;
             abandoned = left.iter().map(Leftover::to_string).collect();
-            self.require_consent(&abandoned)?;
+            if !abandoned.is_empty() && !self.abandon {
+                refuse!(
+                    "nothing is changed, because this would be left in the old contracts: {}. End that with the node on the old \
+                     contracts and repeat this command, or give it up with --abandon",
+                    abandoned.join("; ")
+                );
+            }
             switch.finish()?;
         }
         if wanted != own {
@@ -92,50 +99,29 @@ impl Update {
         if self.back {
             let before = own.before_replacement();
             if before == *own {
-                let problem = "the home's deployment file names no replaced contracts: give the file that has the old ones";
-                return Err(Refused(problem.into()).into());
+                refuse!(
+                    "the home's deployment file names no replaced contracts: give the file that has the old ones"
+                );
             }
             return Ok((before, None));
         }
         let Some(from) = &self.from else { return Ok((own.clone(), None)) };
-        let publisher = self.publisher.or_else(|| joined_publisher(context));
-        let file = load(from, publisher).await?;
-        if publisher.is_none() {
-            note(format_args!(
-                "note: the network file is signed by {}: compare that with what its publisher says elsewhere",
-                file.publisher
-            ));
-        }
+        let joined = || of_home(context, "").ok()?.publisher.parse().ok();
+        let file = load_to_join(from, self.publisher.or_else(joined)).await?;
         Ok((file.network.deployment.clone(), Some(file)))
     }
-
-    fn require_consent(&self, left: &[String]) -> Result<(), Refused> {
-        if left.is_empty() || self.abandon {
-            return Ok(());
-        }
-        Err(Refused(format!(
-            "nothing is changed, because this would be left in the old contracts: {}. End that with the node on the old \
-             contracts and repeat this command, or give it up with --abandon",
-            left.join("; ")
-        )))
-    }
-}
-
-fn joined_publisher(context: &Context) -> Option<PeerId> {
-    let text = read(&NetworkFile::of_home(&context.home)).ok()?;
-    NetworkFile::read(&text, None).ok()?.publisher.parse().ok()
 }
 
 fn require_successor(wanted: &Deployment, own: &Deployment) -> Result<(), Refused> {
     if !wanted.is_same_market(own) {
-        return Err(Refused("the file is of another market: join that with a new --home".into()));
+        refuse!("the file is of another market: join that with a new --home");
     }
     let lacking = wanted.lacks(own);
     if !lacking.is_empty() {
-        return Err(Refused(format!(
+        refuse!(
             "the file lacks contracts that this home has ({}): get a current one from the market's operator",
             lacking.join(", ")
-        )));
+        );
     }
     Ok(())
 }

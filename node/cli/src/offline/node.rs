@@ -1,12 +1,11 @@
 //! `sublet node`
 
 use clap::Subcommand;
-use sublet_api::types::{BookDigest, Status};
+use sublet_api::types::Status;
 use sublet_daemon::{
     config::{Config, Override},
     node, precautions,
 };
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
@@ -14,7 +13,7 @@ use super::{
     background::{self, NodeArgs},
     unlock::PassphraseArgs,
 };
-use crate::{context::Context, output::facts};
+use crate::{context::Context, signals::Signals, table::Facts};
 
 /// Run the node, or show its state.
 #[derive(Debug, Subcommand)]
@@ -84,13 +83,10 @@ impl Node {
             }
             Self::Stop => background::stop(context).await,
             Self::Logs { follow, lines } => background::logs(context, lines, follow).await,
-            Self::Status => {
-                let status: Status = context.client()?.status().await?;
-                context.output.print(&status, text)
-            }
+            Self::Status => context.output.print(&context.client()?.status().await?, text),
             Self::Reach => crate::commands::reach::run(context).await,
             Self::BookDigest => {
-                let book: BookDigest = context.client()?.book_digest().await?;
+                let book = context.client()?.book_digest().await?;
                 context.output.print(&book, |book| {
                     format!("{} of {} offers and {} bids", book.digest, book.offers, book.bids)
                 })
@@ -119,13 +115,10 @@ async fn run(
     // Until the end of the process: by it `node stop` finds the node.
     let _claimed = background::claim(&context.home)?;
     let stop = CancellationToken::new();
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = Signals::new()?;
     let signalled = stop.clone();
     tokio::spawn(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
+        signals.next().await;
         tracing::info!("stopping");
         signalled.cancel();
     });
@@ -142,15 +135,13 @@ async fn run(
     Ok(())
 }
 
-fn text(status: &Status) -> String {
-    facts(&[
-        ("address", status.address.to_string()),
-        ("peer id", status.peer_id.clone()),
-        ("reached at", status.listen.join(", ")),
-        ("peers", status.peers.len().to_string()),
-        ("chain", format!("{} (Market {})", status.chain_id, status.market)),
-        ("chain time", crate::values::time(status.chain_time)),
-        ("book", format!("{} offers, {} bids", status.book.offers, status.book.bids)),
-        ("sells", if status.provider { "yes" } else { "no" }.to_owned()),
-    ])
+fn text(status: &Status) -> Facts {
+    Facts::of("address", status.address)
+        .row("peer id", &status.peer_id)
+        .row("reached at", status.listen.join(", "))
+        .row("peers", status.peers.len())
+        .row("chain", format!("{} (Market {})", status.chain_id, status.market))
+        .row("chain time", crate::values::time(status.chain_time))
+        .row("book", format!("{} offers, {} bids", status.book.offers, status.book.bids))
+        .row("sells", if status.provider { "yes" } else { "no" })
 }

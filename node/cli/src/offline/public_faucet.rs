@@ -47,9 +47,9 @@ pub(crate) struct PublicFaucet {
     passphrase: PassphraseArgs,
 }
 
-fn native_amount(text: &str) -> Result<u128, String> {
+fn native_amount(text: &str) -> anyhow::Result<u128> {
     let wei = parse_ether(text).ok().filter(|_| !text.starts_with('-')).and_then(|wei| wei.try_into().ok());
-    wei.ok_or_else(|| "write a number, for example 0.002".to_owned())
+    wei.context("write a number, for example 0.002")
 }
 
 impl PublicFaucet {
@@ -68,9 +68,7 @@ impl PublicFaucet {
         let trade = Box::pin(chain.price_of_work(Work::TRADE)).await.unwrap_or_default();
         if (1..trade).contains(&self.gas) {
             let cost = format_ether(alloy_primitives::U256::from(trade));
-            note(format_args!(
-                "warning: one trade may cost {cost} in gas now, which is more than a gift: raise --gas"
-            ));
+            note!("warning: one trade may cost {cost} in gas now, which is more than a gift: raise --gas");
         }
         let socket = TcpListener::bind(self.listen).await;
         let socket =

@@ -32,7 +32,7 @@ pub fn adopt_token(arguments: &[OsString]) {
 
 /// A command has no log: its warnings go to its user.
 pub(super) fn chain_options() -> ChainOptions {
-    ChainOptions { warn: |cut| note(format_args!("warning: {cut}")), ..ChainOptions::default() }
+    ChainOptions { warn: |cut| note!("warning: {cut}"), ..ChainOptions::default() }
 }
 
 impl Context {

@@ -28,8 +28,6 @@ use sublet_store::{ClosedStore, Ending, Purchase, Store};
 use super::{reader::chain_options, unlock::PassphraseArgs};
 use crate::{context::Context, output::note};
 
-const NOT_STORED: &str = "`status` and `lease list` show this change once the node runs again";
-
 /// The unlocked wallet and its chain. Transactions go into the journal of the home's store, as a node's do.
 pub(crate) struct Sender {
     chain: Chain,
@@ -41,13 +39,8 @@ impl Sender {
         let config = Config::load(&context.home)?;
         let wallet = passphrase.unlock(context, &config.wallet).await?;
         let journal = Arc::new(ClosedStore::new(context.home.store()));
-        let chain = connect_chain(
-            &context.home,
-            &config,
-            wallet.clone(),
-            ChainOptions { journal, ..chain_options() },
-        )
-        .await?;
+        let options = ChainOptions { journal, ..chain_options() };
+        let chain = connect_chain(&context.home, &config, wallet.clone(), options).await?;
         let maker = config.wallet.maker.unwrap_or(chain.address());
         let account = Account::new(chain.clone(), maker, wallet, None);
         account.voucher_terms().await?;
@@ -84,13 +77,7 @@ impl Sender {
         );
         let free = chain.maker(maker).await?.free;
         check_top_up(id, &lease, secs, chain.now(), free, "")?;
-        let report = self
-            .account
-            .execute(Call::TopUp { id, secs })
-            .await
-            .map_err(|error| with_relay_hint(error.into()))?;
-        note(NOT_STORED);
-        Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
+        Ok((self.execute(Call::TopUp { id, secs }).await?, u64::from(lease.funded_until) + u64::from(secs)))
     }
 
     /// A lease's rate, base units a second.
@@ -138,9 +125,13 @@ impl Sender {
             "providerClose" => Call::ProviderClose { id },
             _ => Call::Close { id },
         };
+        Ok(EndedLease::Sent(self.execute(call).await?))
+    }
+
+    async fn execute(&self, call: Call) -> anyhow::Result<Transaction> {
         let report = self.account.execute(call).await.map_err(|error| with_relay_hint(error.into()))?;
-        note(NOT_STORED);
-        Ok(EndedLease::Sent(transaction(&report.call, &report)))
+        note("`status` and `lease list` show this change once the node runs again");
+        Ok(transaction(&report.call, &report))
     }
 }
 

@@ -59,9 +59,6 @@ impl PassphraseArgs {
         let prompt = format!("Passphrase for {}: ", context.home.keystore().display());
         ask_until(&prompt, |typed| stored.clone().open(Some(typed), context.sdk)).await
     }
-}
-
-impl PassphraseArgs {
     /// The passphrase for a node without a terminal, tried here; `None` where there is none, or the node finds it.
     pub(crate) async fn typed(
         &self,

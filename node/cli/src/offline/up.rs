@@ -25,7 +25,7 @@ use super::{
 use crate::{
     commands::money::{held_voucher, note_relay_fee},
     context::Context,
-    errors::Refused,
+    errors::refuse,
     output::note,
     values,
 };
@@ -67,12 +67,9 @@ impl Up {
             let typed = passphrase_of(&setup.wallet);
             make_home(context, setup).await?;
             if let Some(node) = sponsor {
-                let config = std::fs::read_to_string(context.home.config())?;
-                write_atomic(
-                    &context.home.config(),
-                    &format!("{config}\n[gasless]\nsponsor = \"{node}\"\n"),
-                    0o600,
-                )?;
+                let path = context.home.config();
+                let config = std::fs::read_to_string(&path)?;
+                write_atomic(&path, &format!("{config}\n[gasless]\nsponsor = \"{node}\"\n"), 0o600)?;
             }
             typed
         };
@@ -113,12 +110,11 @@ impl Up {
             return Ok(Setup { wallet, passphrase_file, maker: Some(code.account), ..market });
         }
         if !self.market.names_one() {
-            return Err(Refused(format!(
+            refuse!(
                 "{} is not a home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network \
                  file of its publisher; `sublet devnet` runs a market on this machine",
                 context.home.path().display()
-            ))
-            .into());
+            );
         }
         let market = self.market.setup().await?;
         Ok(Setup {
@@ -134,10 +130,7 @@ impl Up {
         let config = Config::load(&context.home)?;
         if code.is_some_and(|code| config.wallet.maker != Some(code.account)) {
             let home = context.home.path().display();
-            let problem = format!(
-                "{home} spends another account: a voucher needs a home of its own, chosen with --home"
-            );
-            return Err(Refused(problem).into());
+            refuse!("{home} spends another account: a voucher needs a home of its own, chosen with --home");
         }
         if !self.market.names_one() {
             return Ok(());
@@ -149,10 +142,9 @@ impl Up {
         }
         let home = context.home.path().display();
         if asked.is_some_and(|asked| asked.is_same_market(&own)) {
-            let problem = format!("{home} has other contracts of this market: see `sublet network update`");
-            return Err(Refused(problem).into());
+            refuse!("{home} has other contracts of this market: see `sublet network update`");
         }
-        Err(Refused(format!("{home} is on another market: choose a new directory with --home")).into())
+        refuse!("{home} is on another market: choose a new directory with --home")
     }
 
     /// Sees to it that there is gas money, and that the Market holds what was asked for, or as much of it as the wallet has.
@@ -163,13 +155,13 @@ impl Up {
         if wallet.operator.is_some() {
             if let Some(voucher) = held_voucher(client).await {
                 if voucher.ended {
-                    return Err(Refused(sublet_market::sponsor::VoucherRefusal::Ended.to_string()).into());
+                    refuse!("{}", sublet_market::sponsor::VoucherRefusal::Ended);
                 }
-                note(format_args!(
+                note!(
                     "the voucher of {} pays for leases until {}",
                     voucher.cap.about(),
                     values::time(voucher.end)
-                ));
+                );
             }
             return Ok(wallet);
         }
@@ -181,11 +173,11 @@ impl Up {
             }
         }
         if wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
-            return Err(Refused(how_to_pay_in(context, &wallet)).into());
+            refuse!("{}", how_to_pay_in(context, &wallet));
         }
         let amount = missing(&wallet).min(wallet.wallet.0);
         if amount > 0 {
-            note(format!("depositing {} into the Market…", Amount(amount).about()));
+            note!("depositing {} into the Market…", Amount(amount).about());
             let body = MoveTokens { amount: Amount(amount) };
             note_relay_fee(&client.deposit(&body).await?);
             wallet = client.wallet().await?.base;
@@ -211,7 +203,7 @@ fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
 async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
     let deadline = Instant::now() + HEAR_OFFERS;
     loop {
-        let status: Status = client.status().await?;
+        let status = client.status().await?;
         if status.book.offers > 0 || Instant::now() > deadline {
             return Ok(status);
         }

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 use sublet_chain::Chain;
 use sublet_market::{Domain, usage::UsageProof};
 
-use crate::{context::Context, errors::Refused};
+use crate::{context::Context, errors::refuse};
 
 pub(crate) struct UsageVerifier(Chain);
 
@@ -16,10 +16,7 @@ impl UsageVerifier {
         let (_, chain) = context.reader().await?;
         if domain != chain.domain() {
             let market = domain.market;
-            return Err(Refused(format!(
-                "the records are of the market {market}, not of this home's: add --offline"
-            ))
-            .into());
+            refuse!("the records are of the market {market}, not of this home's: add --offline");
         }
         Ok(Self(chain))
     }
@@ -39,17 +36,11 @@ impl UsageVerifier {
             })
         });
         if !is_theirs {
-            return Err(Refused(format!(
-                "{buyer} has leased no such machine from {provider}: the names were changed"
-            ))
-            .into());
+            refuse!("{buyer} has leased no such machine from {provider}: the names were changed");
         }
         for key in operators {
             if !self.0.is_operator(provider, *key).await? && !self.0.is_operator(buyer, *key).await? {
-                return Err(Refused(format!(
-                    "{key} has signed, and acts for neither side: a record was changed"
-                ))
-                .into());
+                refuse!("{key} has signed, and acts for neither side: a record was changed");
             }
         }
         Ok(())
@@ -59,7 +50,7 @@ impl UsageVerifier {
         match self.0.anchored(proof.account, proof.root).await? {
             Some((_, at)) => Ok(at),
             None => {
-                Err(Refused(format!("{} has never anchored the root {}", proof.account, proof.root)).into())
+                refuse!("{} has never anchored the root {}", proof.account, proof.root)
             }
         }
     }

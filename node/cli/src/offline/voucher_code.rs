@@ -10,14 +10,16 @@ use alloy_primitives::{Address, B256, keccak256};
 use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
-use sublet_base::text_file;
 use sublet_market::text::is_invisible;
 
 use super::{
     network_file::{MAX_BYTES, NetworkFile},
     network_source,
 };
-use crate::{context::Context, errors::Refused};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+};
 
 const PREFIX: &str = "sv1_";
 
@@ -36,22 +38,18 @@ impl Market {
         let file = match network {
             Some(source) => network_source::load(source, None).await?,
             None => {
-                let text =
-                    text_file::read(&NetworkFile::of_home(&context.home), MAX_BYTES).map_err(|_| {
-                        Refused(
-                            "a code needs the market's network file: name it with --network FILE|URL".into(),
-                        )
-                    })?;
-                NetworkFile::read(&text, None)?
+                let none = "a code needs the market's network file: name it with --network FILE|URL";
+                network_source::of_home(context, none)?
             }
         };
         let (theirs, ours) = (&file.network.deployment, context.deployment()?);
         if theirs.domain() != ours.domain()
             || theirs.companion("vouchers").ok() != Some(ours.companion("vouchers")?)
         {
-            let problem = "the network file does not name this market's vouchers: get a current one from its publisher, \
-                           and run `sublet network update` with it";
-            return Err(Refused(problem.into()).into());
+            refuse!(
+                "the network file does not name this market's vouchers: get a current one from its publisher, \
+                 and run `sublet network update` with it"
+            );
         }
         let url = network.filter(|source| source.starts_with("http://") || source.starts_with("https://"));
         Ok(url.map_or_else(|| Self::Inside(Box::new(file)), |url| Self::At(url.to_owned())))
@@ -106,11 +104,9 @@ impl VoucherCode {
         let text: String = text.chars().filter(|c| !c.is_whitespace() && !is_invisible(*c)).collect();
         let (url, code) = text.rsplit_once('#').map_or((None, &*text), |(url, code)| (Some(url), code));
         let damaged = || Refused("the voucher code is cut short or mistyped: copy all of it again".into());
-        let code = code.strip_prefix(PREFIX).ok_or_else(|| {
-            Refused(format!(
-                "this is no voucher code: one starts with {PREFIX}, or is a link with #{PREFIX} in it"
-            ))
-        })?;
+        let Some(code) = code.strip_prefix(PREFIX) else {
+            refuse!("this is no voucher code: one starts with {PREFIX}, or is a link with #{PREFIX} in it");
+        };
         let bytes = URL_SAFE_NO_PAD.decode(code).map_err(|_| damaged())?;
         let (_, body) = bytes
             .split_first_chunk::<4>()
@@ -122,9 +118,7 @@ impl VoucherCode {
         let market = match url {
             Some(url) => Market::At(url.to_owned()),
             None if packed.is_empty() => {
-                return Err(
-                    Refused("this is only the end of a voucher's link: give the whole link".into()).into()
-                );
+                refuse!("this is only the end of a voucher's link: give the whole link");
             }
             None => {
                 let mut file = String::new();

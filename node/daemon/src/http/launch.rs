@@ -14,11 +14,10 @@ use sublet_api::{
 use sublet_base::{home::Home, ssh::shell_words};
 use sublet_engine::services::workloads::upload::Upload;
 use sublet_infra::{
-    BidPolicy, Budget, Extras, Restart,
-    container::{self, Container, Contents, DOCKER, DOCKER_GPU, Demands, INGRESS, Project},
-    model::Machine,
+    Budget, Restart,
+    container::{self, Container, Contents, Demands, Project, Workload},
 };
-use sublet_market::route::{DOMAINS, check_domain};
+use sublet_market::route::check_domain;
 use sublet_store::Deployment;
 
 use super::{access::Caller, deployments, error::ApiError, jobs, workloads};
@@ -71,20 +70,15 @@ fn draft(body: &WorkloadLaunch) -> Result<(WorkloadRequest, LaunchInfo, Files), 
         }
         contents.ports.http.insert(domain.port);
     }
+    let workload = deployment(body, &contents);
+    let mut request = WorkloadRequest::new(kind, &workload, &contents.ports, body.domains.clone(), body.via);
+    request.seconds = body.seconds;
     let mut info = LaunchInfo::default();
-    info.document = document(body, &contents);
-    info.ports = (&contents.ports.open).into();
+    info.document.clone_from(&request.document);
+    info.ports = request.ports.clone();
     info.http_ports = contents.ports.http.into_iter().collect();
     info.images = contents.images.into_iter().collect();
     info.volumes = contents.volumes.into_keys().collect();
-    let mut request = WorkloadRequest::default();
-    (request.document, request.kind, request.ports) = (info.document.clone(), kind, info.ports.clone());
-    (request.seconds, request.domains, request.via) = (body.seconds, body.domains.clone(), body.via);
-    let traits = &body.machine.traits;
-    if traits.contains(INGRESS) || traits.contains(DOMAINS) || body.via.is_some() || !body.domains.is_empty()
-    {
-        request.http_ports.clone_from(&info.http_ports);
-    }
     Ok((request, info, files))
 }
 
@@ -132,33 +126,19 @@ fn demands(model: &serde_json::Value, body: &WorkloadLaunch) -> Result<Demands, 
     Ok(demands)
 }
 
-fn document(body: &WorkloadLaunch, contents: &Contents) -> String {
-    let (wanted, (ports, udp_ports)) = (&body.machine, contents.ports.open.lists());
-    let usual = if wanted.unit.gpus > 0 { DOCKER_GPU } else { DOCKER };
-    let machine = Machine {
-        unit: wanted.unit,
-        image: wanted.image.clone().unwrap_or_else(|| usual.to_owned()),
-        traits: wanted.traits.clone(),
-        user_data: None,
-        environment: BTreeMap::new(),
-        ports,
-        udp_ports,
-        ssh_keys: Vec::new(),
-    };
-    let mut template = container::template(&body.name, machine, Restart::OnFailure);
+fn deployment(body: &WorkloadLaunch, contents: &Contents) -> Workload {
+    let wanted = &body.machine;
+    let machine =
+        container::machine(wanted.unit, wanted.image.as_deref(), wanted.traits.clone(), &contents.ports.open);
+    let mut workload = Workload::new(&body.name, machine, Restart::OnFailure);
     let what = if body.compose.is_some() { "Compose project" } else { "container" };
-    template.description = format!("the {what} {}", body.name);
-    template.budget = Budget { total: body.budget.map(|it| it.0), per_day: body.daily_budget.map(|it| it.0) };
-    for group in template.groups.values_mut() {
-        group.max_rate = wanted.max_rate;
-        group.lease_seconds = body.seconds.unwrap_or(group.lease_seconds);
-    }
-    let mut extras = Extras::default();
-    extras.set_volumes(DOCKER, contents.volumes.clone());
-    let mut criteria = BidPolicy::default();
-    criteria.interruptible = wanted.interruptible;
-    extras.set_providers(DOCKER, &criteria);
-    template.to_yaml_with(&extras)
+    workload.description = format!("the {what} {}", body.name);
+    workload.budget = Budget { total: body.budget.map(|it| it.0), per_day: body.daily_budget.map(|it| it.0) };
+    workload.group.max_rate = wanted.max_rate;
+    workload.group.lease_seconds = body.seconds.unwrap_or(workload.group.lease_seconds);
+    workload.providers.interruptible = wanted.interruptible;
+    workload.volumes.clone_from(&contents.volumes);
+    workload
 }
 
 pub(super) async fn job(
@@ -196,7 +176,10 @@ fn results_folder(home: &Home, name: &str) -> Result<PathBuf, ApiError> {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use sublet_infra::{ReadOptions, Reading};
+    use sublet_infra::{
+        ReadOptions, Reading,
+        container::{DOCKER, INGRESS},
+    };
 
     use super::*;
 

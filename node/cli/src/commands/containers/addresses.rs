@@ -13,7 +13,7 @@ use sublet_market::route::{DOMAINS, GATEWAY};
 
 use crate::{
     commands::address::{self, Tls},
-    errors::Refused,
+    errors::{Refused, refuse},
 };
 
 /// As a value of `--domain` or `--via`, it drops what an earlier `up` has set.
@@ -54,7 +54,7 @@ impl AddressArgs {
         let via = match self.via.as_deref() {
             None => before.via,
             Some(NONE) => None,
-            Some(via) => Some(address::gateway(client, via).await?),
+            Some(via) => Some(address::gateway(client, via, GATEWAY).await?),
         };
         let domains = self.domains(before.domains, ports)?;
         ports.http.extend(domains.iter().map(|domain| domain.port));
@@ -63,12 +63,12 @@ impl AddressArgs {
 
     fn domains(&self, before: Vec<WorkloadDomain>, ports: &Ports) -> Result<Vec<WorkloadDomain>, Refused> {
         let mut all = match &self.domain[..] {
-            [] if self.tls.is_some() => return Err(Refused("--tls needs --domain".into())),
+            [] if self.tls.is_some() => refuse!("--tls needs --domain"),
             [] => match before.iter().find(|domain| ports.private.contains(&domain.port)) {
                 Some(WorkloadDomain { name, port, .. }) => {
-                    return Err(Refused(format!(
+                    refuse!(
                         "port {port} is private, but serves {name}: pass --domain none, or name it again"
-                    )));
+                    );
                 }
                 None => before,
             },
@@ -78,14 +78,10 @@ impl AddressArgs {
         all.sort_by_key(|domain| domain.port);
         for (at, WorkloadDomain { name, port, .. }) in all.iter().enumerate() {
             if !ports.open.tcp.contains(port) {
-                return Err(Refused(format!(
-                    "{name} is for port {port}, which is not published: name another with --domain"
-                )));
+                refuse!("{name} is for port {port}, which is not published: name another with --domain");
             }
             if all[..at].iter().any(|other| other.port == *port || other.name == *name) {
-                return Err(Refused(format!(
-                    "--domain {name}: each port has one domain, and each domain one port"
-                )));
+                refuse!("--domain {name}: each port has one domain, and each domain one port");
             }
         }
         Ok(all)
@@ -96,7 +92,8 @@ impl AddressArgs {
             (WorkloadDomain::default(), |why: &str| Refused(format!("--domain {text}: {why}")));
         domain.passthrough = self.tls == Some(Tls::Passthrough);
         let with_port = text.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?)));
-        domain.name = address::domain(with_port.map_or(text, |(name, _)| name)).map_err(|why| wrong(&why))?;
+        domain.name = address::domain(with_port.map_or(text, |(name, _)| name))
+            .map_err(|why| wrong(&why.to_string()))?;
         // A port that is not known to speak HTTP may be a database's, so it must be named.
         let usual: Vec<u16> =
             if domain.passthrough { vec![HTTPS_PORT] } else { ports.http.iter().copied().collect() };
@@ -142,14 +139,14 @@ mod tests {
         tls: Option<Tls>,
         http: &[u16],
         before: Vec<WorkloadDomain>,
-    ) -> Result<Vec<WorkloadDomain>, String> {
+    ) -> Result<Vec<WorkloadDomain>, Refused> {
         let args = AddressArgs { domain: flags.iter().map(|&flag| flag.into()).collect(), tls, via: None };
         let ports = Ports {
             open: PortSet::new(&[80, 443, 5432, 8080], &[]),
             http: http.iter().copied().collect(),
             ..Ports::default()
         };
-        args.domains(before, &ports).map_err(|Refused(why)| why)
+        args.domains(before, &ports)
     }
 
     #[test]
@@ -157,30 +154,33 @@ mod tests {
         let one = |flag, tls, http: &[u16]| {
             domains(&[flag], tls, http, Vec::new()).map(|all| (all[0].name.clone(), all[0].port))
         };
-        assert_eq!(one("Shop.test.", None, &[8080]), Ok(("shop.test".into(), 8080)));
-        assert_eq!(one("shop.test:80", None, &[80, 8080]), Ok(("shop.test".into(), 80)));
-        assert_eq!(one("shop.test", Some(Tls::Passthrough), &[80]), Ok(("shop.test".into(), 443)));
+        assert_eq!(one("Shop.test.", None, &[8080]).unwrap(), ("shop.test".into(), 8080));
+        assert_eq!(one("shop.test:80", None, &[80, 8080]).unwrap(), ("shop.test".into(), 80));
+        assert_eq!(one("shop.test", Some(Tls::Passthrough), &[80]).unwrap(), ("shop.test".into(), 443));
         for (flag, http, why) in [
             ("shop.test", &[80, 8080][..], "name the published port"),
             ("shop.test", &[], "name the published port"),
             ("shop.test:81", &[80], "is not published"),
             ("https://shop.test", &[80], "without a scheme"),
         ] {
-            assert!(one(flag, None, http).unwrap_err().contains(why), "{flag}");
+            assert!(one(flag, None, http).unwrap_err().to_string().contains(why), "{flag}");
         }
     }
 
     #[test]
     fn a_second_up_keeps_the_domains_unless_it_names_others_or_none() {
         let first = domains(&["a.test"], None, &[80], Vec::new()).unwrap();
-        assert_eq!(domains(&[], None, &[80], first.clone()), Ok(first.clone()));
-        assert_eq!(domains(&[NONE], None, &[80], first.clone()), Ok(Vec::new()));
+        assert_eq!(domains(&[], None, &[80], first.clone()).unwrap(), first.clone());
+        assert_eq!(domains(&[NONE], None, &[80], first.clone()).unwrap(), Vec::new());
         let now_private = Ports { open: PortSet::new(&[80], &[]), private: [80].into(), ..Ports::default() };
         assert!(
             AddressArgs::default().domains(first.clone(), &now_private).unwrap_err().0.contains("is private")
         );
         assert!(
-            domains(&["a.test", "b.test"], None, &[80], first).unwrap_err().contains("each port has one")
+            domains(&["a.test", "b.test"], None, &[80], first)
+                .unwrap_err()
+                .to_string()
+                .contains("each port has one")
         );
     }
 }

@@ -5,14 +5,14 @@ use std::{process::Stdio, time::Duration};
 use anyhow::Context as _;
 use sublet_api::{client::ApiClient, workloads::WorkloadState};
 use sublet_base::ssh;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{launch::Confirmed, progress, remote};
 use crate::{
-    commands::{follow::Signals, volumes::wait},
+    commands::volumes::wait,
     context::Context,
     errors::{Exited, Interrupted},
     output::note,
+    signals::stop_signal,
 };
 
 /// The exit code of `ssh` when the connection breaks.
@@ -37,12 +37,11 @@ pub(super) async fn run(
     launch: &Confirmed,
     streams: Streams,
 ) -> anyhow::Result<()> {
-    let (client, mut signals, mut hangup) =
-        (context.client()?, Signals::new()?, signal(SignalKind::hangup())?);
+    let client = context.client()?;
+    let stopped = stop_signal()?;
     let code = tokio::select! {
         biased;
-        _ = signals.next() => None,
-        _ = hangup.recv() => None,
+        () = stopped => None,
         code = exit_code(context, &client, launch, streams) => Some(code?),
     };
     // An interrupted request may not have made the workload.
@@ -91,7 +90,7 @@ async fn outcome(client: &ApiClient, name: &str) -> anyhow::Result<u8> {
         loop {
             let workload = client.workload(name).await?;
             if let Some(code) = workload.exit_code {
-                workload.problem.inspect(|problem| note(format_args!("error: {problem}")));
+                workload.problem.inspect(|problem| note!("error: {problem}"));
                 return Ok(code);
             }
             anyhow::ensure!(

@@ -93,7 +93,7 @@ impl Folder {
         let Some((url, revision, inside)) = repository(&given) else { return Ok(None) };
         // What stands before an @ may be a token.
         let shown = given.rsplit('@').next().unwrap_or_default().to_owned();
-        note(format_args!("fetching {shown}…"));
+        note!("fetching {shown}…");
         let checkout = fetch(&url, revision)?;
         let root = Self { path: checkout.path().canonicalize()?, checkout: Some((shown, checkout)) };
         Ok(Some(Self { path: root.file(inside)?, ..root }))

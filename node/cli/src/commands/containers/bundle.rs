@@ -60,6 +60,11 @@ impl Packed {
     }
 }
 
+/// The name by which a request refers to an upload.
+pub(super) fn name_of(upload: &NamedTempFile) -> String {
+    upload.path().file_name().unwrap_or_default().display().to_string()
+}
+
 impl Bundle {
     pub(super) fn new(home: &Home, base: &Path) -> anyhow::Result<Self> {
         let folder = home.workloads();
@@ -119,9 +124,7 @@ impl Bundle {
                 && !is_on_every_machine(&path)
                 && !DEVICE_FOLDERS.contains(&&*path)
             {
-                note(format_args!(
-                    "warning: a rented machine may have no {path}; Docker then mounts an empty folder"
-                ));
+                note!("warning: a rented machine may have no {path}; Docker then mounts an empty folder");
             }
             return Ok(path);
         }
@@ -131,10 +134,7 @@ impl Bundle {
         });
         let exists = source.try_exists().with_context(|| format!("cannot read {}", source.display()))?;
         if !exists {
-            note(format_args!(
-                "warning: {} does not exist here, so Docker makes a folder in its place",
-                source.display()
-            ));
+            note!("warning: {} does not exist here, so Docker makes a folder in its place", source.display());
         } else if !self.mounted.iter().any(|other| source.starts_with(other)) {
             self.add_tree(&source, &Path::new("files").join(&name), None)?;
             self.disclose_path(&source);

@@ -5,8 +5,8 @@ use std::{
     os::unix::process::CommandExt as _,
 };
 
-use anyhow::{Context as _, bail};
-use clap::{Args, Subcommand, ValueEnum};
+use anyhow::{Context as _, Error, bail};
+use clap::{Args, Subcommand, ValueEnum as _};
 use serde_json::Value;
 use sublet_api::workloads::{WorkloadInfo, WorkloadKind};
 use sublet_base::ssh::shell_words;
@@ -23,7 +23,13 @@ use super::{
     terms::{self, MarketArgs},
     volumes, workload_name,
 };
-use crate::{context::Context, errors::Refused, output::note, values};
+use crate::{
+    commands::{address::Tls, price_limit},
+    context::Context,
+    errors::Refused,
+    output::note,
+    values,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Compose {
@@ -132,7 +138,7 @@ async fn down(
     let mut deleted = client.volumes().await?;
     deleted.retain(|volume| own.contains(&volume.name));
     for volume in &deleted {
-        note(format_args!("DELETES THE VOLUME {} and all its backups", volume.name));
+        note!("DELETES THE VOLUME {} and all its backups", volume.name);
     }
     manage::remove(context, &workload, yes).await?;
     for volume in deleted {
@@ -223,28 +229,20 @@ impl Up {
     }
 
     fn take_default(&mut self, key: &str, value: &Value) -> anyhow::Result<()> {
-        fn parsed<T>(value: &Value, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<T> {
-            parse(&text(value).unwrap_or_else(|| value.to_string())).map_err(anyhow::Error::msg)
-        }
+        let word = |value: &Value| text(value).unwrap_or_else(|| value.to_string());
+        let given = word(value);
         let market = &mut self.market;
         match key {
-            "cpus" => self.cpus = self.cpus.or(Some(parsed(value, terms::cpus)?)),
-            "memory" => self.memory = self.memory.or(Some(parsed(value, values::memory)?)),
-            "disk" => market.disk = market.disk.or(Some(parsed(value, values::disk)?)),
-            "max_rate" => {
-                market.price_limit =
-                    market.price_limit.or(Some(parsed(value, crate::commands::price_limit::parse)?))
-            }
-            "paid_ahead" => {
-                market.paid_ahead = market.paid_ahead.or(Some(parsed(value, values::lease_duration)?))
-            }
-            "budget" => market.budget = market.budget.or(Some(parsed(value, values::some_amount)?)),
-            "daily_budget" => {
-                market.daily_budget = market.daily_budget.or(Some(parsed(value, terms::daily_amount)?))
-            }
+            "cpus" => _ = self.cpus.get_or_insert(terms::cpus(&given)?),
+            "memory" => _ = self.memory.get_or_insert(values::memory(&given)?),
+            "disk" => _ = market.disk.get_or_insert(values::disk(&given)?),
+            "max_rate" => _ = market.price_limit.get_or_insert(price_limit::parse(&given)?),
+            "paid_ahead" => _ = market.paid_ahead.get_or_insert(values::lease_duration(&given)?),
+            "budget" => _ = market.budget.get_or_insert(values::some_amount(&given)?),
+            "daily_budget" => _ = market.daily_budget.get_or_insert(terms::daily_amount(&given)?),
             "traits" => {
                 for one in value.as_array().context("write a list, such as [region=eu-north-1]")? {
-                    market.offers.traits.push(parsed(one, values::one_trait)?);
+                    market.offers.traits.push(values::one_trait(&word(one))?);
                 }
             }
             "domain" if market.addresses.domain.is_empty() => {
@@ -253,14 +251,8 @@ impl Up {
                 }
             }
             "domain" => {}
-            "tls" => {
-                market.addresses.tls =
-                    market.addresses.tls.or(Some(parsed(value, |it| ValueEnum::from_str(it, true))?))
-            }
-            "via" => {
-                market.addresses.via =
-                    market.addresses.via.take().or(Some(parsed(value, |it| Ok(it.to_owned()))?))
-            }
+            "tls" => _ = market.addresses.tls.get_or_insert(Tls::from_str(&given, true).map_err(Error::msg)?),
+            "via" => _ = market.addresses.via.get_or_insert(given),
             _ => bail!(
                 "the keys are cpus, memory, disk, traits, domain, tls, via, max_rate, paid_ahead, budget and daily_budget"
             ),

@@ -100,17 +100,8 @@ impl<'a> Images<'a> {
         }
     }
 
-    /// [`Images::provide_each`], for those who need to know only what is pulled.
-    pub(super) async fn provide(
-        self,
-        names: &BTreeSet<String>,
-        bundle: &mut Bundle,
-    ) -> anyhow::Result<Pulls> {
-        Ok(self.provide_each(names, bundle).await?.pulls)
-    }
-
     /// Checks the images, and adds local ones and the registries' logins to the bundle.
-    pub(super) async fn provide_each(
+    pub(super) async fn provide(
         mut self,
         names: &BTreeSet<String>,
         bundle: &mut Bundle,
@@ -134,7 +125,7 @@ impl<'a> Images<'a> {
         bundle.add_bytes("docker/config.json", json!({ "auths": logins }).to_string().as_bytes(), 0o600)?;
         let sent: Vec<&str> = self.provided.sent.iter().map(String::as_str).collect();
         if !sent.is_empty() {
-            note(format_args!("saving {}…", sent.join(", ")));
+            note!("saving {}…", sent.join(", "));
             let saved = bundle.add_output("images.tar", docker::program("docker").arg("save").args(&sent));
             saved.context("cannot save the images")?;
             sent.iter().for_each(|name| bundle.disclose(format!("the image {name}")));
@@ -159,15 +150,15 @@ impl<'a> Images<'a> {
             Ok((_, Local::Unpublished)) => return self.send(name, local),
             Ok((found, standing)) => {
                 if standing == Local::OtherVersion {
-                    note(format_args!(
+                    note!(
                         "note: the machine pulls the registry's {name}, which is not the one in your Docker; --send-images sends yours"
-                    ));
+                    );
                 }
                 found
             }
             Err(_) if fits => return self.send(name, local),
             Err(LookupError::Inconclusive(why)) => {
-                note(format_args!("warning: cannot check {name}: {why:#}"));
+                note!("warning: cannot check {name}: {why:#}");
                 Found::default()
             }
             Err(LookupError::Missing | LookupError::Denied(_)) if local.is_some() => {
@@ -185,7 +176,7 @@ impl<'a> Images<'a> {
 
     fn send(&mut self, name: &str, mut local: Option<LocalImage>) -> anyhow::Result<()> {
         if local.is_none() && self.pulls_here {
-            note(format_args!("pulling {name}…"));
+            note!("pulling {name}…");
             docker::output(docker::program("docker").args(["pull", "--platform", self.platform, name]), "")?;
             local = LocalImage::find(name);
         }
@@ -211,7 +202,7 @@ impl<'a> Images<'a> {
             return (anonymous, None);
         }
         let login = self.config.login(&image.registry).unwrap_or_else(|error| {
-            note(format_args!("warning: no login for {}: {error:#}", image.registry));
+            note!("warning: no login for {}: {error:#}", image.registry);
             None
         });
         match &login {

@@ -5,7 +5,7 @@ use sublet_api::{client::ApiClient, types::ChangePorts};
 use sublet_market::{LeaseState, ports::PortSet};
 
 use super::addresses::INGRESS;
-use crate::{commands::quote, errors::Refused};
+use crate::{commands::quote, errors::refuse};
 
 /// Opens what a running machine lacks, before its containers give up their old ports.
 pub(super) async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet) -> anyhow::Result<()> {
@@ -14,14 +14,11 @@ pub(super) async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet
     if known.state != LeaseState::Active || open.is_empty() {
         return Ok(());
     }
-    let opened =
-        client.change_ports(lease, &ChangePorts { open: (&open).into(), ..ChangePorts::default() }).await;
-    opened.map(drop).map_err(|error| {
-        Refused(format!(
-            "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which gets only the volumes that are backed up"
-        ))
-        .into()
-    })
+    let change = ChangePorts { open: (&open).into(), ..ChangePorts::default() };
+    let Err(error) = client.change_ports(lease, &change).await else { return Ok(()) };
+    refuse!(
+        "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which gets only the volumes that are backed up"
+    )
 }
 
 /// Whether the provider of a machine that was rented without asking for an ingress has one all the same.

@@ -15,7 +15,9 @@ use sublet_api::{
     workloads::{WorkloadKind, WorkloadRequest},
 };
 use sublet_infra::{
-    Extras, Group, ReadOptions, Reading, Restart, Template,
+    ReadOptions, Reading, Restart,
+    container::Workload,
+    model::Machine,
     quote::{QuoteInfo, QuoteKind, QuoteRequest, WarningKind},
 };
 use sublet_market::{
@@ -27,8 +29,8 @@ use sublet_market::{
 use tempfile::NamedTempFile;
 
 use super::{
-    addresses::{Addresses, INGRESS},
-    bundle::{Bundle, Packed},
+    addresses::Addresses,
+    bundle::{self, Bundle, Packed},
     kept_machine::{offers_ingress, open_ports},
     project::Contents,
     terms::{self, DOCKER, INTERNET, MarketArgs, Needs},
@@ -38,7 +40,7 @@ use crate::{
     ask::confirm,
     commands::quote,
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
     formats::why_unacceptable,
     output::{note, short},
     values,
@@ -82,9 +84,9 @@ impl Launch {
         self.market.max_rate =
             crate::commands::price_limit::resolve(context, self.market.price_limit).await?;
         let before = self.existing(&client).await?;
-        let workload = client.workloads().await?.into_iter().find(|one| one.name == self.name);
-        let (lease, ends_at) = workload.as_ref().map(|one| (one.lease, one.ends_at)).unwrap_or_default();
-        let mut addresses = self.market.addresses.resolve(&client, workload, &mut self.needs.ports).await?;
+        let running = client.workloads().await?.into_iter().find(|one| one.name == self.name);
+        let (lease, ends_at) = running.as_ref().map(|one| (one.lease, one.ends_at)).unwrap_or_default();
+        let mut addresses = self.market.addresses.resolve(&client, running, &mut self.needs.ports).await?;
         let images = contents.finish(self.market.images(), &mut bundle).await?;
         self.needs.pulls = images.pulls;
         let packed = bundle.finish()?;
@@ -93,43 +95,39 @@ impl Launch {
             self.needs.volume_bytes = volumes::size(&client, &self.needs.volumes).await?;
         }
         let is_new = before.is_none();
-        let (mut reading, is_kept) = self.deployment(before)?;
-        self.market.update(&mut reading);
-        reading.extras.set_volumes(DOCKER, self.needs.volumes.clone());
-        let origin = std::mem::replace(&mut reading.template.description, self.origin.clone());
+        let (mut workload, is_kept) = self.deployment(before)?;
+        self.market.update(&mut workload);
+        workload.volumes.clone_from(&self.needs.volumes);
+        let origin = std::mem::replace(&mut workload.description, self.origin.clone());
         if !is_new && origin != self.origin {
-            note(format_args!(
-                "warning: this replaces {origin}; give this one another name with -p to keep both"
-            ));
+            note!("warning: this replaces {origin}; give this one another name with -p to keep both");
         }
         let missing =
-            if is_kept { 0 } else { self.quote(context, &client, &mut reading, &mut addresses).await? };
+            if is_kept { 0 } else { self.quote(context, &client, &mut workload, &mut addresses).await? };
         let kept = lease.filter(|_| is_kept);
-        let mut request = self.request(&client, &mut reading, addresses, kept).await?;
+        let mut request = self.request(&client, &workload, addresses, kept).await?;
         let document = request.document.clone();
         let plan = client.plan(&Document { document, name: None, inputs: BTreeMap::new() }).await?;
         if is_kept {
-            note(format_args!("{} keeps its machine and volumes", self.name));
-            plan.changes.iter().for_each(|change| note(format_args!("  {change}")));
+            note!("{} keeps its machine and volumes", self.name);
+            plan.changes.iter().for_each(|change| note!("  {change}"));
         }
         let mut lines: Vec<String> = self.needs.crowding().filter(|_| !is_kept).into_iter().collect();
         lines.extend(contents.overview.ports(&self.name, &self.needs.ports, &request));
         lines.extend(contents.overview.data(self.kind, &images));
-        self.tell(&reading, &lines, &packed);
+        self.tell(&workload, &lines, &packed);
         let end = request.seconds.map(|seconds| format!("in {}", format_duration(seconds.into())));
         if let Some(end) = end.or_else(|| Some(format!("at {}", values::time(ends_at?)))) {
-            note(format_args!("  it ends {end} at the latest, and its disk is deleted then"));
+            note!("  it ends {end} at the latest, and its disk is deleted then");
         }
         warn_of(&plan, missing > 0);
         confirm(self.market.yes || (plan.changes.is_empty() && request.seconds.is_none()))?;
         if let Some(lease) = kept {
             open_ports(&client, lease, &self.needs.ports.open).await?;
         }
-        if missing > 0 {
-            quote::deposit(&client, Amount(missing)).await?;
-        }
+        quote::deposit(&client, missing).await?;
         let upload = packed.upload(&context.home)?;
-        request.bundle = upload.path().file_name().unwrap_or_default().display().to_string();
+        request.bundle = bundle::name_of(&upload);
         Ok(Confirmed { request, is_new, _upload: upload })
     }
 
@@ -137,22 +135,17 @@ impl Launch {
     async fn request(
         &self,
         client: &ApiClient,
-        reading: &mut Reading,
+        workload: &Workload,
         Addresses { domains, via, .. }: Addresses,
         kept: Option<B256>,
     ) -> anyhow::Result<WorkloadRequest> {
-        let (mut request, ports) = (WorkloadRequest::default(), &self.needs.ports);
-        request.document = reading.template.to_yaml_with(&reading.extras);
-        (request.kind, request.replace_machine, request.seconds) =
-            (self.kind, self.replace_machine, self.market.duration);
-        request.ports = (&ports.open).into();
-        let traits = &group(reading)?.machine.traits;
-        let has_ingress =
-            traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty();
-        if has_ingress || (!ports.http.is_empty() && offers_ingress(client, kept).await?) {
+        let ports = &self.needs.ports;
+        let mut request = WorkloadRequest::new(self.kind, workload, ports, domains, via);
+        request.replace_machine = self.replace_machine;
+        request.seconds = self.market.duration;
+        if request.http_ports.is_empty() && !ports.http.is_empty() && offers_ingress(client, kept).await? {
             request.http_ports.extend(&ports.http);
         }
-        (request.domains, request.via) = (domains, via);
         Ok(request)
     }
 
@@ -170,7 +163,7 @@ impl Launch {
                 ),
             }
             if !std::mem::replace(&mut has_waited, true) {
-                note(format_args!("waiting for the last machine of {name} to end…"));
+                note!("waiting for the last machine of {name} to end…");
             }
             tokio::time::sleep(POLL).await;
         };
@@ -181,48 +174,40 @@ impl Launch {
             Some(_) => "container rm",
             None => "deploy destroy",
         };
-        Err(Refused(format!(
-            "the name {name} is in use: choose another, or end that one with `sublet {remedy} {name}`"
-        ))
-        .into())
+        refuse!("the name {name} is in use: choose another, or end that one with `sublet {remedy} {name}`")
     }
 
     /// The deployment to apply, and whether it keeps the machine of the one before.
-    fn deployment(&self, before: Option<Reading>) -> anyhow::Result<(Reading, bool)> {
-        let Some(mut reading) = before else {
-            let restart = if self.kind == WorkloadKind::AttachedContainer {
-                Restart::Never
-            } else {
-                Restart::OnFailure
-            };
-            let template = terms::template(&self.name, self.market.new_machine(&self.needs)?, restart);
-            return Ok((read(&template.to_yaml_with(&Extras::default()))?, false));
+    fn deployment(&self, before: Option<Reading>) -> anyhow::Result<(Workload, bool)> {
+        let Some(reading) = before else {
+            let is_attached = self.kind == WorkloadKind::AttachedContainer;
+            let restart = if is_attached { Restart::Never } else { Restart::OnFailure };
+            return Ok((Workload::new(&self.name, self.market.new_machine(&self.needs)?, restart), false));
         };
-        let machine = &mut group(&mut reading)?.machine;
+        let mut workload = Workload::of(reading).with_context(|| {
+            format!("its deployment has no group {DOCKER} any more: end it with `sublet container rm`")
+        })?;
+        let machine = &mut workload.group.machine;
         let lacks = self.market.lacks(&self.needs, machine)?;
         // With the flag, a new machine is the way to ports that this one's provider cannot open.
         let lacks_ports =
             !self.needs.ports.open.without(&PortSet::new(&machine.ports, &machine.udp_ports)).is_empty();
         if lacks.is_empty() && !(lacks_ports && self.replace_machine) {
-            return Ok((reading, true));
+            return Ok((workload, true));
         }
         if !self.replace_machine {
-            return Err(Refused(format!(
+            refuse!(
                 "the machine of {} lacks {}: pass --replace-machine to rent another, which gets only the volumes that are backed up",
                 self.name,
                 lacks.join(", ")
-            ))
-            .into());
+            );
         }
         if machine.traits.contains(sublet_infra::confidential::SEV_SNP) && !self.market.confidential {
             let name = &self.name;
-            return Err(Refused(format!(
-                "the machine of {name} is confidential: pass --confidential to replace it"
-            ))
-            .into());
+            refuse!("the machine of {name} is confidential: pass --confidential to replace it");
         }
         *machine = self.market.new_machine(&self.needs)?;
-        Ok((reading, false))
+        Ok((workload, false))
     }
 
     /// Sets the new machine's traits and top price by the offers, and prints its cost. Returns what is to be deposited.
@@ -230,21 +215,14 @@ impl Launch {
         &self,
         context: &Context,
         client: &ApiClient,
-        reading: &mut Reading,
+        workload: &mut Workload,
         addresses: &mut Addresses,
     ) -> anyhow::Result<u128> {
-        let policy = reading.extras.providers_of(DOCKER);
-        let ahead = reading.extras.paid_ahead_of(DOCKER);
-        let budget = reading.template.budget;
-        let group = group(reading)?;
+        let policy = workload.providers.clone();
+        let group = &mut workload.group;
         group.lease_seconds = self.market.duration.unwrap_or(group.lease_seconds);
-        let machine = &group.machine;
-        let mut request = QuoteRequest::new(
-            machine.unit,
-            machine.image.clone(),
-            machine.traits.clone(),
-            group.lease_seconds,
-        );
+        let Machine { unit, image, traits, .. } = group.machine.clone();
+        let mut request = QuoteRequest::new(unit, image, traits, group.lease_seconds);
         request.kind = QuoteKind::Containers;
         request.max_rate = self.market.max_rate;
         request.policy = policy.provider_criteria();
@@ -255,34 +233,29 @@ impl Launch {
         let quote = self.choose(client, &request, ingress, &offers).await?;
         // A gateway reads the requests, so it must meet the criteria for providers too.
         offers.retain(|offer| why_unacceptable(&policy, &offer.terms.traits, offer.uptime.into()).is_none());
-        let gateway = match ingress
-            .filter(|ingress| !quote.traits.contains(ingress))
-            .map(|_| addresses.best_gateway(&offers))
-        {
-            Some(None) if !addresses.domains.is_empty() => {
-                let why = format!(
-                    "no provider that fits serves domains, and no gateway does: see `sublet offer list --trait {DOMAINS}`"
-                );
-                return Err(Refused(why).into());
-            }
-            gateway => gateway.flatten(),
-        };
+        let needs_gateway = ingress.is_some_and(|ingress| !quote.traits.contains(ingress));
+        let gateway = addresses.best_gateway(&offers).filter(|_| needs_gateway);
+        if needs_gateway && gateway.is_none() && !addresses.domains.is_empty() {
+            refuse!(
+                "no provider that fits serves domains, and no gateway does: see `sublet offer list --trait {DOMAINS}`"
+            );
+        }
         group.machine.traits = quote.traits.clone();
         group.max_rate = quote.terms.max_rate;
         let machine = MachineSpec::new(request.image, values::public_keys(&[context.home.ssh_public_key()])?);
         let mut terms = quote.terms.clone();
-        let seconds = self.market.duration.unwrap_or(terms.duration.max(ahead));
-        terms.duration = terms::affordable(seconds, budget, terms.max_rate)?;
+        let seconds = self.market.duration.unwrap_or(terms.duration.max(workload.paid_ahead));
+        terms.duration = terms::affordable(seconds, workload.budget, terms.max_rate)?;
         let seconds = terms.duration;
         let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
         self.print_cost(&request.unit, &quote, seconds, check.missing);
         if let Some(gateway) = gateway {
             addresses.via = Some(gateway.node);
-            note(format_args!(
+            note!(
                 "  the provider has no such ingress, so visitors come through the gateway {}, which can read their requests; --via none \
                  forbids that",
                 short(&gateway.provider)
-            ));
+            );
         }
         quote::print_extras(&check);
         Ok(check.missing.0)
@@ -296,15 +269,13 @@ impl Launch {
             WorkloadKind::Compose => ", and renewed from your Market balance until `sublet compose down`",
             _ => ", and renewed from your Market balance until the container ends",
         };
-        note(format_args!("{}: {}\n{}", self.name, values::describe(size), quote::prices(quote)));
+        note!("{}: {}\n{}", self.name, values::describe(size), quote::prices(quote));
         let time = format_duration(seconds.into());
         let cost = quote::cost(quote.terms.max_rate, seconds);
-        note(format_args!(
-            "  {time}, at most {cost}, is paid in advance{renewal}; what is not used comes back"
-        ));
+        note!("  {time}, at most {cost}, is paid in advance{renewal}; what is not used comes back");
         if missing.0 > 0 {
             let more = if is_renewed { "; renewals need more: `sublet wallet deposit AMOUNT`" } else { "" };
-            note(format_args!("  moves {missing} from the wallet into the Market first{more}"));
+            note!("  moves {missing} from the wallet into the Market first{more}");
         }
     }
 
@@ -331,19 +302,17 @@ impl Launch {
     }
 
     /// Prints the budget, the `lines` about the containers, and what others get to see.
-    fn tell(&self, reading: &Reading, lines: &[String], packed: &Packed) {
-        let Template { budget, groups, .. } = &reading.template;
-        let rate = groups.get(DOCKER).map_or(1, |group| group.max_rate);
+    fn tell(&self, Workload { budget, group, .. }: &Workload, lines: &[String], packed: &Packed) {
         for (amount, period) in [(budget.total, "in all"), (budget.per_day, "a day")] {
             let Some(amount) = amount else { continue };
-            let time = format_duration(u64::from(terms::seconds_for(amount, rate)) / 60 * 60);
-            note(format_args!("  budget: {} {period}, which pays for about {time}", Amount(amount)));
+            let time = format_duration(u64::from(terms::seconds_for(amount, group.max_rate)) / 60 * 60);
+            note!("  budget: {} {period}, which pays for about {time}", Amount(amount));
         }
-        lines.iter().for_each(|line| note(format_args!("  {line}")));
+        lines.iter().for_each(|line| note!("  {line}"));
         for network in &self.needs.demands.networks {
-            note(format_args!(
+            note!(
                 "  the external network {network} is created on the machine; this host's containers are not in it"
-            ));
+            );
         }
         if !packed.disclosed.is_empty() {
             let size = format_mib(packed.bytes.div_ceil(1 << 20).try_into().unwrap_or(u32::MAX));
@@ -353,22 +322,20 @@ impl Launch {
             } else {
                 ", which the provider could read"
             };
-            note(format_args!("  sends {size}{who}: {}", all.join(", ")));
+            note!("  sends {size}{who}: {}", all.join(", "));
         }
     }
 }
 
-pub(super) fn read(document: &str) -> anyhow::Result<Reading> {
+/// Reads the deployment that the node has under a name.
+pub(super) async fn stored(client: &ApiClient, name: &str) -> anyhow::Result<Reading> {
+    read(&client.deployment(name).await?.document)
+}
+
+fn read(document: &str) -> anyhow::Result<Reading> {
     Reading::of(document, &ReadOptions::new(None, &BTreeMap::new())).map_err(|errors| {
         let all: Vec<String> = errors.iter().map(ToString::to_string).collect();
         Refused(format!("no machine can be rented for this: {}", all.join("; "))).into()
-    })
-}
-
-fn group(reading: &mut Reading) -> anyhow::Result<&mut Group> {
-    let found = reading.template.groups.get_mut(DOCKER);
-    found.with_context(|| {
-        format!("its deployment has no group {DOCKER} any more: end it with `sublet container rm`")
     })
 }
 
@@ -390,12 +357,9 @@ fn warn_of(plan: &FullPlan, is_deposit_coming: bool) {
             }
             _ => {}
         }
-        note(format_args!("  warning: {warning}"));
+        note!("  warning: {warning}");
     }
     for lost in &plan.extras.lost_disks {
-        note(format_args!(
-            "  DELETES THE DISK of {}; only volumes with backups are carried over",
-            lost.host_name
-        ));
+        note!("  DELETES THE DISK of {}; only volumes with backups are carried over", lost.host_name);
     }
 }

@@ -11,7 +11,8 @@ use crate::{
     ask::confirm,
     commands::volumes,
     context::Context,
-    output::{facts, note, table},
+    output::{lower_case, note},
+    table::{Facts, Table},
 };
 
 #[derive(Debug, Subcommand)]
@@ -60,13 +61,13 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
     if workload.state == WorkloadState::Ended {
         return context.output.print(workload, |_| format!("{name} has ended already"));
     }
-    note(format_args!(
+    note!(
         "ends the machine of {name} with its output and all data outside backed-up volumes; the provider deletes the disk, after the time of `disk-kept` if its offer has one"
-    ));
+    );
     let client = context.client()?;
     let mounted = volumes::wait::of_lease(&client, workload.lease).await?;
     for volume in mounted.iter().filter(|volume| volume.state == VolumeState::Stopped) {
-        note(format_args!("warning: the machine is stopped, so {}", volumes::text::loss(volume)));
+        note!("warning: the machine is stopped, so {}", volumes::text::loss(volume));
     }
     confirm(yes)?;
     let ended = client.remove_workload(name).await?;
@@ -82,10 +83,10 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
 async fn logs(context: &Context, workload: &WorkloadInfo, follow: bool) -> anyhow::Result<()> {
     if workload.state == WorkloadState::Ended {
         if workload.exit_code.is_none() {
-            note(format_args!(
+            note!(
                 "the output of {} has ended with its machine; only the log of its start is kept",
                 workload.name
-            ));
+            );
         }
         return context.output.print(&workload.log, |lines| lines.join("\n"));
     }
@@ -102,32 +103,32 @@ fn kind(workload: &WorkloadInfo) -> String {
 }
 
 fn state(workload: &WorkloadInfo) -> String {
-    let state = format!("{:?}", workload.state).to_lowercase();
-    workload.exit_code.map_or(state, |code| format!("exited with code {code}"))
+    workload.exit_code.map_or(lower_case(workload.state), |code| format!("exited with code {code}"))
 }
 
 fn listed(all: &[WorkloadInfo]) -> String {
-    if all.is_empty() {
-        return "no containers: start one with `sublet run IMAGE` or `sublet compose up`".into();
-    }
-    let rows = all.iter().map(|one| vec![one.name.clone(), kind(one), state(one), one.addresses.join(" ")]);
     let problems = all.iter().filter_map(|one| Some(format!("\n{}: {}", one.name, one.problem.as_ref()?)));
-    table(&["name", "kind", "state", "addresses"], rows) + &problems.collect::<String>()
+    Table::of(all)
+        .column("name", |one| &one.name)
+        .column("kind", kind)
+        .column("state", state)
+        .column("addresses", |one| one.addresses.join(" "))
+        .or("no containers: start one with `sublet run IMAGE` or `sublet compose up`")
+        + &problems.collect::<String>()
 }
 
 fn shown(workload: &WorkloadInfo) -> String {
     let name = &workload.name;
-    let mut rows = vec![("name", name.clone()), ("kind", kind(workload)), ("state", state(workload))];
-    rows.extend(workload.addresses.iter().map(|address| ("address", address.clone())));
-    rows.extend(workload.problem.clone().map(|problem| ("problem", problem)));
-    rows.extend(workload.warning.clone().map(|warning| ("warning", warning)));
-    rows.extend(workload.lease.map(|lease| ("lease", lease.to_string())));
-    if workload.state != WorkloadState::Ended {
-        rows.extend(workload.ends_at.map(|at| ("ends", crate::values::time(at))));
-        rows.extend([
-            ("machine", format!("{name}-{DOCKER}-1")),
-            ("costs", format!("see `sublet deploy show {name}`")),
-        ]);
-    }
-    format!("{}\n\n{}", facts(&rows), workload.log.join("\n"))
+    let is_running = workload.state != WorkloadState::Ended;
+    let facts = Facts::of("name", name)
+        .row("kind", kind(workload))
+        .row("state", state(workload))
+        .rows("address", &workload.addresses)
+        .rows("problem", &workload.problem)
+        .rows("warning", &workload.warning)
+        .rows("lease", workload.lease)
+        .rows("ends", workload.ends_at.filter(|_| is_running).map(crate::values::time))
+        .rows("machine", is_running.then(|| format!("{name}-{DOCKER}-1")))
+        .rows("costs", is_running.then(|| format!("see `sublet deploy show {name}`")));
+    format!("{facts}\n\n{}", workload.log.join("\n"))
 }

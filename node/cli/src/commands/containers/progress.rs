@@ -11,10 +11,11 @@ use sublet_infra::container::PULL_LIMIT;
 
 use super::{addresses, images::PullLimited, launch::Confirmed};
 use crate::{
-    commands::{follow::Signals, volumes::wait},
+    commands::volumes::wait,
     context::Context,
-    errors::{Exited, Interrupted, Refused},
+    errors::{Exited, refuse},
     output::note,
+    signals::Signals,
 };
 
 const POLL: Duration = Duration::from_millis(200);
@@ -23,21 +24,17 @@ const RENTING_LIMIT: Duration = Duration::from_secs(150);
 
 /// Starts a workload in the background, and prints its addresses once it runs. A signal leaves it running.
 pub(super) async fn start_detached(context: &Context, name: &str, launch: &Confirmed) -> anyhow::Result<()> {
-    let (client, mut signals) = (context.client()?, Signals::new()?);
+    let client = context.client()?;
     let end = context.command(&format!("container rm {name}"));
-    let workload = tokio::select! {
-        started = start(&client, launch) => started?,
-        _ = signals.next() => {
-            return Err(Interrupted(format!("{name} goes on in the background; end it with `{end}`")).into());
-        }
-    };
+    let remains = format!("{name} goes on in the background; end it with `{end}`");
+    let workload = Signals::new()?.or_interrupted(Box::pin(start(&client, launch)), &remains).await??;
     context.output.print(&workload, |workload| match &workload.addresses[..] {
         [] => workload.name.clone(),
         addresses => addresses.join("\n"),
     })?;
     match workload.exit_code {
-        None => note(format_args!("{name} runs; end it with `{end}`")),
-        Some(0) => note(format_args!("{name} has finished, and its lease ends")),
+        None => note!("{name} runs; end it with `{end}`"),
+        Some(0) => note!("{name} has finished, and its lease ends"),
         Some(code) => return Err(Exited(code).into()),
     }
     Ok(())
@@ -62,32 +59,28 @@ pub(super) async fn start(client: &ApiClient, launch: &Confirmed) -> anyhow::Res
                 anyhow::bail!("{}; the lease ends", problem.unwrap_or("it was ended before it had started"));
             }
             WorkloadState::Running | WorkloadState::Ended => {
-                problem.inspect(|problem| note(format_args!("warning: {problem}")));
+                problem.inspect(|problem| note!("warning: {problem}"));
                 addresses::note_what_is_left(client, &name).await?;
                 return Ok(workload);
             }
             WorkloadState::Renting => ("asking providers", client.deployment(&name).await?.base.trouble),
             WorkloadState::Booting => ("the provider is starting the machine", None),
-            _ => match wait::of_lease(client, workload.lease)
-                .await?
-                .into_iter()
-                .find(|one| one.state == VolumeState::Restoring)
-            {
-                Some(volume) => (
-                    "mounting the volumes",
-                    volume.problem.map(|problem| format!("{}: {problem}", volume.name)),
-                ),
-                None => ("starting the containers", workload.problem.clone()),
-            },
+            _ => {
+                let volumes = wait::of_lease(client, workload.lease).await?;
+                match volumes.into_iter().find(|one| one.state == VolumeState::Restoring) {
+                    Some(one) => {
+                        ("mounting the volumes", one.problem.map(|it| format!("{}: {it}", one.name)))
+                    }
+                    None => ("starting the containers", workload.problem.clone()),
+                }
+            }
         };
         let stage = problem.map_or_else(|| stage.to_owned(), |problem| format!("{stage}: {problem}"));
         if workload.state != WorkloadState::Renting {
             renting_since = Instant::now();
         } else if launch.is_new && renting_since.elapsed() > RENTING_LIMIT {
             client.remove_workload(&name).await?;
-            return Err(
-                Refused(format!("no machine was found while {stage}; see `sublet offer list`")).into()
-            );
+            refuse!("no machine was found while {stage}; see `sublet offer list`");
         }
         printed.stage(stage);
         tokio::time::sleep(POLL).await;
@@ -126,8 +119,7 @@ impl Printed {
         // A shorter log is another machine's.
         let new = workload.log_lines.checked_sub(self.log_lines).unwrap_or(workload.log_lines);
         let known = workload.log.len().saturating_sub(new.try_into().unwrap_or(usize::MAX));
-        worth_showing(workload.log.get(known..).unwrap_or_default())
-            .for_each(|line| note(format_args!("  {line}")));
+        worth_showing(workload.log.get(known..).unwrap_or_default()).for_each(|line| note!("  {line}"));
         self.log_lines = workload.log_lines;
     }
 }

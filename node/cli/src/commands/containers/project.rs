@@ -48,7 +48,7 @@ impl Contents {
         bundle: &mut Bundle,
     ) -> anyhow::Result<Provided> {
         images.prefers_registry = self.pulls_always;
-        let provided = images.provide_each(&self.images, bundle).await?;
+        let provided = images.provide(&self.images, bundle).await?;
         self.add_model(&provided, bundle)?;
         Ok(provided)
     }

@@ -7,7 +7,7 @@ use sublet_api::workloads::{WorkloadInfo, WorkloadState};
 use sublet_base::ssh::{self, quoted, shell_words};
 use sublet_infra::container::compose_command;
 
-use crate::{commands::machine::ssh_command, context::Context, errors::Refused};
+use crate::{commands::machine::ssh_command, context::Context, errors::refuse};
 
 /// The shell command that runs Compose on the machine's project.
 pub(super) fn compose<T: AsRef<str>>(arguments: &[T]) -> String {
@@ -24,10 +24,9 @@ pub(super) async fn command(
     let is_up =
         matches!(workload.state, WorkloadState::Starting | WorkloadState::Running | WorkloadState::Failed);
     let name = &workload.name;
-    let lease = workload.lease.filter(|_| is_up);
-    let lease = lease.ok_or_else(|| {
-        Refused(format!("{name} has no running machine: see `sublet container show {name}`"))
-    })?;
+    let Some(lease) = workload.lease.filter(|_| is_up) else {
+        refuse!("{name} has no running machine: see `sublet container show {name}`");
+    };
     let mut ssh = ssh_command(context, &lease.to_string()).await?;
     ssh.arg(if has_terminal { "-tt" } else { "-T" });
     ssh.arg(format!("exec $([ \"$(id -u)\" = 0 ] || echo sudo -n) sh -c {}", quoted(script)));

@@ -1,14 +1,15 @@
 //! The machine that a workload gets, and the terms on which its deployment rents it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use anyhow::Context as _;
 use clap::Args;
 use sublet_api::types::OfferInfo;
-pub(super) use sublet_infra::container::{DOCKER, DOCKER_GPU, round_up, template};
+pub(super) use sublet_infra::container::{DOCKER, round_up};
 use sublet_infra::{
-    BidPolicy, Budget, Reading,
+    BidPolicy, Budget,
     confidential::SEV_SNP,
-    container::{Demands, Ports},
+    container::{self, Demands, Ports, Workload},
     model::Machine,
     volume::Mounts,
 };
@@ -20,7 +21,11 @@ use super::{
     addresses::AddressArgs,
     images::{Images, Pulls},
 };
-use crate::{commands::credential::RequireArgs, errors::Refused, values};
+use crate::{
+    commands::credential::RequireArgs,
+    errors::{Refused, refuse},
+    values,
+};
 
 /// The stock image of confidential machines with Docker.
 const CONFIDENTIAL_DOCKER: &str = "confidential-docker";
@@ -114,7 +119,7 @@ pub(super) struct OfferArgs {
 impl OfferArgs {
     /// The images' platform.
     pub(super) fn platform(&self) -> &'static str {
-        sublet_infra::container::platform(self.traits.iter().map(String::as_str))
+        container::platform(self.traits.iter().map(String::as_str))
     }
 
     /// The given traits, the architecture, and what pulling needs.
@@ -183,10 +188,10 @@ impl MarketArgs {
             .saturating_add(SYSTEM_DISK_GIB)
             .max(MIN_UNIT.disk_gib);
         if self.disk.is_some_and(|disk| disk < disk_gib) {
-            return Err(Refused(format!(
+            refuse!(
                 "the system, the images and the files need more disk: pass --disk {}GiB, or leave it out",
                 needs.usual_disk_gib()
-            )));
+            );
         }
         let least_vcpus = needs.demands.vcpus.max(MIN_UNIT.vcpus);
         Ok(Resources {
@@ -206,31 +211,13 @@ impl MarketArgs {
         }
         let minimum = self.minimum_unit(needs)?;
         let memory_mib = needs.memory_mib.map_or(DEFAULT_MEMORY_MIB, |_| minimum.memory_mib);
-        let (ports, udp_ports) = needs.ports.open.lists();
-        let image = match (self.confidential, needs.gpus) {
-            (true, 0) if needs.volumes.is_empty() => CONFIDENTIAL_DOCKER,
-            (true, _) => {
-                let why =
-                    "a confidential machine has neither GPUs nor backed-up volumes: run it without them";
-                return Err(Refused(why.to_owned()).into());
-            }
-            (false, 0) => DOCKER,
-            (false, _) => DOCKER_GPU,
-        };
-        Ok(Machine {
-            unit: Resources {
-                memory_mib,
-                disk_gib: self.disk.unwrap_or_else(|| needs.usual_disk_gib()),
-                ..minimum
-            },
-            image: image.into(),
-            traits: self.required_traits(needs)?,
-            user_data: None,
-            environment: BTreeMap::new(),
-            ports,
-            udp_ports,
-            ssh_keys: Vec::new(),
-        })
+        if self.confidential && (needs.gpus > 0 || !needs.volumes.is_empty()) {
+            refuse!("a confidential machine has neither GPUs nor backed-up volumes: run it without them");
+        }
+        let disk_gib = self.disk.unwrap_or_else(|| needs.usual_disk_gib());
+        let unit = Resources { memory_mib, disk_gib, ..minimum };
+        let image = self.confidential.then_some(CONFIDENTIAL_DOCKER);
+        Ok(container::machine(unit, image, self.required_traits(needs)?, &needs.ports.open))
     }
 
     /// What a running machine lacks and cannot get, in words.
@@ -246,14 +233,12 @@ impl MarketArgs {
     }
 
     /// Puts the flags that were given into a deployment. The rest stays as it is.
-    pub(super) fn update(&self, Reading { template, extras, .. }: &mut Reading) {
-        let budget = &mut template.budget;
-        (budget.total, budget.per_day) = (self.budget.or(budget.total), self.daily_budget.or(budget.per_day));
-        for (name, group) in &mut template.groups {
-            group.max_rate = self.max_rate.unwrap_or(group.max_rate);
-            extras.paid_ahead.extend(self.paid_ahead.map(|seconds| (name.clone(), seconds)));
-            extras.set_providers(name, &self.offers.policy(extras.providers_of(name)));
-        }
+    pub(super) fn update(&self, workload: &mut Workload) {
+        workload.budget.total = self.budget.or(workload.budget.total);
+        workload.budget.per_day = self.daily_budget.or(workload.budget.per_day);
+        workload.group.max_rate = self.max_rate.unwrap_or(workload.group.max_rate);
+        workload.paid_ahead = self.paid_ahead.unwrap_or(workload.paid_ahead);
+        workload.providers = self.offers.policy(workload.providers.clone());
     }
 }
 
@@ -307,29 +292,27 @@ pub(super) fn affordable(seconds: u32, budget: Budget, rate: u64) -> Result<u32,
     let limits = budget.total.into_iter().chain(budget.per_day).map(|amount| seconds_for(amount, rate));
     let limit = limits.min().unwrap_or(u32::MAX);
     if limit < MIN_DURATION_SECONDS {
-        return Err(Refused(
-            "the budget does not pay for the shortest lease: raise --budget or --daily-budget".into(),
-        ));
+        refuse!("the budget does not pay for the shortest lease: raise --budget or --daily-budget");
     }
     Ok(seconds.min(limit))
 }
 
 /// `20`, or `20/day` as `sublet budget set` takes it.
-pub(super) fn daily_amount(text: &str) -> Result<u128, String> {
+pub(super) fn daily_amount(text: &str) -> anyhow::Result<u128> {
     values::some_amount(text.strip_suffix("/day").unwrap_or(text))
 }
 
 /// `--cpus 1.5`
-pub(super) fn cpus(text: &str) -> Result<f64, String> {
+pub(super) fn cpus(text: &str) -> anyhow::Result<f64> {
     let cpus = text.parse().ok().filter(|cpus| (0.01..=4096.0).contains(cpus));
-    cpus.ok_or_else(|| "expected a number of CPUs, for example 2 or 0.5".to_owned())
+    cpus.context("expected a number of CPUs, for example 2 or 0.5")
 }
 
 /// `--gpus 2`. `all` means one, because the machine is rented for the container.
-pub(super) fn gpus(text: &str) -> Result<u32, String> {
+pub(super) fn gpus(text: &str) -> anyhow::Result<u32> {
     let count =
         if text == "all" { Some(1) } else { text.strip_prefix("count=").unwrap_or(text).parse().ok() };
-    count.filter(|count| *count > 0).ok_or_else(|| "expected a number of GPUs, or all for one".to_owned())
+    count.filter(|count| *count > 0).context("expected a number of GPUs, or all for one")
 }
 
 #[cfg(test)]

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use clap::Args;
 use sublet_base::text_file;
+
+use crate::values::read_text;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct Variables {
@@ -40,8 +42,7 @@ impl Variables {
 
 /// The entries of a file for `--env-file` or `--label-file`: its lines, without blank ones and comments.
 pub(super) fn read_list(file: &Path) -> anyhow::Result<Vec<String>> {
-    let text = text_file::read(file, text_file::USUAL_LIMIT)
-        .with_context(|| format!("cannot read {}", file.display()))?;
+    let text = read_text(file, text_file::USUAL_LIMIT)?;
     let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
     Ok(lines.map(str::to_owned).collect())
 }

@@ -2,12 +2,16 @@
 
 use std::process::Command;
 
-use sublet_api::types::{LeaseInfo, LoginInfo};
+use sublet_api::types::LeaseInfo;
 use sublet_base::ssh;
 use sublet_market::Access;
 
 use super::{access, say_if_relayed};
-use crate::{context::Context, errors::Refused, target::Leases};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    target::Leases,
+};
 
 /// A machine that has been looked up, for any number of logins.
 pub(crate) struct Login {
@@ -33,7 +37,7 @@ impl Login {
             None => ssh::command(&context.home, &ssh::known_hosts(id), &self.as_user(access(&self.lease)?))?,
             Some(_) => {
                 // Its certificate lasts only minutes.
-                let login: LoginInfo = context.client()?.machine_login(id).await?;
+                let login = context.client()?.machine_login(id).await?;
                 ssh::command_as_guest(&context.home, id, &self.as_user(&login.access), &login.certificate)?
             }
         };
@@ -54,7 +58,7 @@ fn split_user(target: &str) -> Result<(Option<&str>, &str), Refused> {
     let Some((user, machine)) = target.rsplit_once('@') else { return Ok((None, target)) };
     let is_portable = user.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     if user.is_empty() || user.starts_with('-') || !is_portable {
-        return Err(Refused(format!("'{user}' is no user name: write USER@MACHINE, for example root@web1")));
+        refuse!("'{user}' is no user name: write USER@MACHINE, for example root@web1");
     }
     Ok((Some(user), machine))
 }

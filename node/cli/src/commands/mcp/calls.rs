@@ -2,11 +2,13 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use anyhow::Context as _;
 use futures::{
     FutureExt as _,
     future::{BoxFuture, Shared},
 };
 use parking_lot::Mutex;
+use rmcp::model::{ContentBlock, IntoContents};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -17,7 +19,23 @@ use crate::output::one_line;
 const MAX_HANDLES: usize = 64;
 
 /// A tool's result in JSON, or its error.
-pub(super) type Answer = Result<String, String>;
+pub(super) type Answer = Result<String, CallError>;
+
+/// Why a call has failed. Every request that waits for the call gets it.
+#[derive(Debug, Clone)]
+pub(super) struct CallError(Arc<anyhow::Error>);
+
+impl From<anyhow::Error> for CallError {
+    fn from(error: anyhow::Error) -> Self {
+        Self(Arc::new(error))
+    }
+}
+
+impl IntoContents for CallError {
+    fn into_contents(self) -> Vec<ContentBlock> {
+        one_line(&self.0).into_contents()
+    }
+}
 
 /// Work that goes on in its own task.
 #[derive(Clone)]
@@ -34,12 +52,7 @@ impl Call {
         progress: Arc<Mutex<Progress>>,
     ) -> Self {
         let task = tokio::spawn(work);
-        let answer = async move {
-            match task.await {
-                Ok(outcome) => outcome.map(|value| value.to_string()).map_err(|error| one_line(&error)),
-                Err(error) => Err(error.to_string()),
-            }
-        };
+        let answer = async move { Ok(task.await.map_err(anyhow::Error::from)??.to_string()) };
         let handle = format!("call-{:012x}", rand::random::<u64>() >> 16);
         Self { handle, progress, answer: answer.boxed().shared() }
     }
@@ -74,11 +87,9 @@ impl Calls {
         Ok(call.progress.lock().unfinished(&call.handle).to_string())
     }
 
-    pub(super) fn find(&self, handle: &str) -> Result<Call, String> {
+    pub(super) fn find(&self, handle: &str) -> anyhow::Result<Call> {
         let found = self.all.lock().iter().find(|call| call.handle == handle).cloned();
-        found.ok_or_else(|| {
-            "no call has this handle; the server may have restarted: see status for your machines".to_owned()
-        })
+        found.context("no call has this handle; the server may have restarted: see status for your machines")
     }
 
     fn keep(&self, call: &Call) {
@@ -107,7 +118,7 @@ mod tests {
         let done = Call::start(ready(Ok(json!({ "exit_code": 0 }))).boxed(), Arc::default());
         assert_eq!(calls.answer(&done).await.unwrap(), r#"{"exit_code":0}"#);
         let failed = Call::start(ready(Err(anyhow::anyhow!("no offer fits"))).boxed(), Arc::default());
-        assert_eq!(calls.answer(&failed).await.unwrap_err(), "no offer fits");
+        assert_eq!(calls.answer(&failed).await.unwrap_err().0.to_string(), "no offer fits");
     }
 
     #[tokio::test]

@@ -95,7 +95,7 @@ impl Machines {
             machines.push(machine);
         }
         let offers = self.client.offers(&OffersWanted::default()).await?.into_iter().filter(|it| !it.mine).take(SHOWN_OFFERS).map(|it| {
-            let images: Vec<_> = it.terms.traits.iter().filter_map(|it| it.strip_prefix("image=")).collect();
+            let images = values::images(&it.terms.traits);
             let (size, price) = (values::describe(&it.terms.unit), format_hourly(it.terms.price_per_second));
             json!({ "size": size, "price": price, "images": images, "internet": it.terms.traits.contains("net=internet") })
         });

@@ -16,7 +16,7 @@ use rmcp::ServiceExt as _;
 use sublet_api::client::ClientError;
 use tokio_util::io::StreamReader;
 
-use crate::context::Context;
+use crate::{context::Context, signals::Signals, terminal};
 
 /// How long a tool waits before it returns a handle. The TypeScript SDK gives up after 60 seconds by default.
 const DEFAULT_PATIENCE: Duration = Duration::from_secs(50);
@@ -47,8 +47,8 @@ pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
         runs: Default::default(),
         stop: Default::default(),
     };
-    let (runs, stop, mut signals) = (tools.runs.clone(), tools.stop.clone(), super::follow::Signals::new()?);
-    let mut chunks = super::machine::stdin();
+    let (runs, stop, mut signals) = (tools.runs.clone(), tools.stop.clone(), Signals::new()?);
+    let mut chunks = terminal::stdin();
     let input =
         stream::poll_fn(move |task| chunks.poll_recv(task)).map(|chunk| io::Result::Ok(Cursor::new(chunk)));
     let serve = async {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use rmcp::{
     RoleServer, ServerHandler,
     handler::server::wrapper::Parameters,
@@ -126,16 +126,15 @@ async fn run_once(machines: Machines, run: Run, abandoned: CancellationToken) ->
 }
 
 impl Tools {
-    /// Connects anew, because the node may have restarted on another port.
-    fn start<F>(&self, work: impl FnOnce(Machines) -> F) -> Result<Call, String>
+    /// Starts a call and follows it. It connects anew, because the node may have restarted on another port.
+    async fn call<F>(&self, request: &RequestContext<RoleServer>, work: impl FnOnce(Machines) -> F) -> Answer
     where
         F: Future<Output = anyhow::Result<Value>> + Send + 'static,
     {
-        let client =
-            ApiClient::connect(&self.home).map_err(|error| error.to_string())?.with_token(&self.token);
+        let client = ApiClient::connect(&self.home).map_err(anyhow::Error::from)?.with_token(&self.token);
         let machines = Machines { client, progress: Arc::default() };
         let progress = Arc::clone(&machines.progress);
-        Ok(Call::start(Box::pin(work(machines)), progress))
+        self.follow(Call::start(Box::pin(work(machines)), progress), request).await
     }
 
     /// Answers a request with the call's result or its handle. The call goes on if the request is cancelled.
@@ -143,7 +142,7 @@ impl Tools {
         tokio::select! {
             biased;
             answer = self.calls.answer(&call) => answer,
-            () = request.ct.cancelled() => Err("it was cancelled".to_owned()),
+            () = request.ct.cancelled() => Err(anyhow!("it was cancelled").into()),
             never = report(&call, request) => never,
         }
     }
@@ -154,16 +153,14 @@ impl Tools {
     /// Show the budget that is left, your machines, and the cheapest offers.
     #[tool(annotations(read_only_hint = true))]
     async fn status(&self, request: RequestContext<RoleServer>) -> Answer {
-        let call = self.start(|machines| async move { machines.overview().await })?;
-        self.follow(call, &request).await
+        self.call(&request, |machines| async move { machines.overview().await }).await
     }
 
     /// Rent the cheapest machine that fits, and return its id at once. The other tools wait until it has booted.
     #[tool]
     async fn rent(&self, Parameters(size): Parameters<Size>, request: RequestContext<RoleServer>) -> Answer {
-        let call =
-            self.start(|machines| async move { machines.rent(&size).await.map(|bid| describe(&bid)) })?;
-        self.follow(call, &request).await
+        self.call(&request, |machines| async move { machines.rent(&size).await.map(|bid| describe(&bid)) })
+            .await
     }
 
     /// Rent a machine, run one command, and close the machine. This can take minutes, and then returns a handle for wait. For
@@ -171,9 +168,8 @@ impl Tools {
     #[tool]
     async fn run(&self, Parameters(run): Parameters<Run>, request: RequestContext<RoleServer>) -> Answer {
         let abandoned = self.stop.child_token();
-        let call =
-            self.start(|machines| self.runs.track_future(run_once(machines, run, abandoned.clone())))?;
-        let answer = self.follow(call, &request).await;
+        let work = |machines| self.runs.track_future(run_once(machines, run, abandoned.clone()));
+        let answer = self.call(&request, work).await;
         // Its client has no handle, so nobody could get the result.
         if request.ct.is_cancelled() {
             abandoned.cancel();
@@ -186,10 +182,10 @@ impl Tools {
     #[tool]
     async fn exec(&self, Parameters(exec): Parameters<Exec>, request: RequestContext<RoleServer>) -> Answer {
         let Exec { on, command, timeout } = exec;
-        let call = self.start(|machines| async move {
+        self.call(&request, |machines| async move {
             machines.exec(&on.machine, shell(command, None), timeout.or(Some(DEFAULT_TIMEOUT))).await
-        })?;
-        self.follow(call, &request).await
+        })
+        .await
     }
 
     /// Read a file of up to 64 KiB from a machine.
@@ -200,8 +196,7 @@ impl Tools {
         request: RequestContext<RoleServer>,
     ) -> Answer {
         let File { on, path } = file;
-        let call = self.start(|machines| async move { machines.read(&on.machine, path).await })?;
-        self.follow(call, &request).await
+        self.call(&request, |machines| async move { machines.read(&on.machine, path).await }).await
     }
 
     /// Write a text file in a machine, and create its folders.
@@ -212,8 +207,7 @@ impl Tools {
         request: RequestContext<RoleServer>,
     ) -> Answer {
         let Write { file: File { on, path }, text } = write;
-        let call = self.start(|machines| async move { machines.write(&on.machine, path, text).await })?;
-        self.follow(call, &request).await
+        self.call(&request, |machines| async move { machines.write(&on.machine, path, text).await }).await
     }
 
     /// End a machine. You cannot get its files afterwards. Its unused time returns to the budget.
@@ -223,16 +217,14 @@ impl Tools {
         Parameters(on): Parameters<Machine>,
         request: RequestContext<RoleServer>,
     ) -> Answer {
-        let call = self.start(|machines| async move { machines.close(&on.machine).await })?;
-        self.follow(call, &request).await
+        self.call(&request, |machines| async move { machines.close(&on.machine).await }).await
     }
 
     /// Wait for a call that has returned a handle. Returns that call's result, or the handle again while it still runs. To stop
     /// a run early, close its machine.
     #[tool(annotations(read_only_hint = true))]
     async fn wait(&self, Parameters(wait): Parameters<Wait>, request: RequestContext<RoleServer>) -> Answer {
-        let call = self.calls.find(&wait.handle)?;
-        self.follow(call, &request).await
+        self.follow(self.calls.find(&wait.handle)?, &request).await
     }
 }
 

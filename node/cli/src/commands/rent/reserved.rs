@@ -16,7 +16,7 @@ use sublet_market::{
 };
 
 use crate::{
-    errors::Refused,
+    errors::{Refused, refuse},
     output::note,
     values::{describe, time},
 };
@@ -68,12 +68,11 @@ impl Paid {
         match (missed, named) {
             (Some(missed), Some(_)) => return Err(Refused(missed).into()),
             (None, Some(id)) => {
-                let text = format!(
+                refuse!(
                     "this account holds no reservation {id} with this size, image and traits: see `sublet reserve list`"
                 );
-                return Err(Refused(text).into());
             }
-            (Some(missed), None) => note(format_args!("note: {missed}")),
+            (Some(missed), None) => note!("note: {missed}"),
             (None, None) => {}
         }
         Ok(None)

@@ -60,7 +60,7 @@ enum Limit {
     Dollars(Price),
 }
 
-fn limit(text: &str) -> Result<Limit, String> {
+fn limit(text: &str) -> anyhow::Result<Limit> {
     match price_limit::parse(text) {
         Ok(dollars @ Price::UsdPerHour(_)) => Ok(Limit::Dollars(dollars)),
         _ => hourly(text).map(Limit::Tokens),

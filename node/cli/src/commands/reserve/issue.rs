@@ -1,5 +1,6 @@
 //! `sublet reserve issue`
 
+use anyhow::Context as _;
 use clap::Args;
 use sublet_api::{client::ApiClient, reservations::IssueSeries, types::Amount};
 use sublet_market::{Traits, reserved::HOUR, sla::Percent};
@@ -44,10 +45,10 @@ pub(super) struct Issue {
     yes: bool,
 }
 
-fn hours(text: &str) -> Result<u32, String> {
+fn hours(text: &str) -> anyhow::Result<u32> {
     let seconds = u64::from(values::lease_duration(text)?);
     let hours = u32::try_from(seconds / HOUR).ok().filter(|_| seconds % HOUR == 0);
-    hours.ok_or_else(|| "reservations are issued in whole hours, for example 24h".to_owned())
+    hours.context("reservations are issued in whole hours, for example 24h")
 }
 
 impl Issue {
@@ -55,7 +56,7 @@ impl Issue {
         let Self { units, hours, from: start, bond: bond_bps, returned: return_bps, .. } = self;
         let (unit, price) = (self.unit.resources(), Amount(self.price));
         let total = price.0.saturating_mul(u128::from(units) * u128::from(hours));
-        note(format_args!(
+        note!(
             "{units} × {} for {hours} hour(s) from {}, at {}/h each: {} if all is sold\n  locks a bond of {} from the wallet, which returns a day after each hour\n  \
              keeps that capacity free, sold or not: offers whose leases could last into that time shrink now\n  \
              if this node is off for an hour when a holder asks, the holder is refunded and its part of the bond is burned\n  \
@@ -66,10 +67,10 @@ impl Issue {
             Amount(total).about(),
             Amount(total.saturating_mul(bond_bps.into()) / 10_000).about(),
             Percent(return_bps),
-        ));
+        );
         let rate = u64::try_from(price.0 / u128::from(HOUR)).ok();
         for doubt in market_price::of_offer(client, &unit, rate, None).await? {
-            note(format_args!("  warning: {doubt}"));
+            note!("  warning: {doubt}");
         }
         confirm(self.yes)?;
         let new = IssueSeries {

@@ -21,7 +21,7 @@ use sublet_market::{
 };
 
 use self::{buy::Buy, issue::Issue};
-use crate::{ask::confirm, context::Context, errors::Refused, output::note, values};
+use crate::{ask::confirm, context::Context, errors::refuse, output::note, values};
 
 /// Buy prepaid hours of a machine size, which `sublet rent` then uses.
 ///
@@ -111,7 +111,7 @@ struct Which {
 }
 
 /// The price of a unit-hour: `2/h` or `2`, which stay exact, or a price for another time.
-fn hourly(text: &str) -> Result<u128, String> {
+fn hourly(text: &str) -> anyhow::Result<u128> {
     match text.trim().strip_suffix("/h") {
         Some(amount) => values::some_amount(amount),
         None if text.contains('/') => {
@@ -124,21 +124,19 @@ fn hourly(text: &str) -> Result<u128, String> {
 impl Reserve {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
+        let output = context.output;
         let held = match self.action {
             None => return self.buy.run(context, &client).await,
             Some(Action::Issue(issue)) => return issue.run(context, &client).await,
             Some(Action::Offers) => {
-                return context
-                    .output
+                return output
                     .print(&client.reservation_offers().await?, |all| text::offers(context.room(), all));
             }
             Some(Action::Issued) => {
-                return context
-                    .output
-                    .print(&client.issued_series().await?, |all| text::issued(context.room(), all));
+                return output.print(&client.issued_series().await?, |all| text::issued(context.room(), all));
             }
             Some(Action::Retire { series }) => {
-                return context.output.print(&client.retire_series(series).await?, |left| {
+                return output.print(&client.retire_series(series).await?, |left| {
                     format!(
                         "series {series} is no longer on sale; {} unit(s) stay set aside for its holders",
                         left.units_set_aside
@@ -153,16 +151,16 @@ impl Reserve {
             Some(Action::Sell { which, price, yes }) => which.sell(&client, Amount(price), yes).await?,
             Some(Action::Transfer { which, to, yes }) => {
                 let (_, units) = which.find(&client).await?;
-                note(format_args!(
+                note!(
                     "giving {units} unit(s) of the reservation {} to {to}; this cannot be undone",
                     which.id
-                ));
+                );
                 confirm(yes)?;
                 client.transfer_reservation(which.id, &TransferReservation { to, units: Some(units) }).await?
             }
             Some(Action::Return { which, yes }) => which.give_back(&client, yes).await?,
         };
-        context.output.print(&held, |all| text::held(context.room(), all))
+        output.print(&held, |all| text::held(context.room(), all))
     }
 }
 
@@ -171,12 +169,9 @@ impl Which {
     async fn find(&self, client: &ApiClient) -> anyhow::Result<(ReservationInfo, u32)> {
         let (id, wanted) = (self.id, self.units.unwrap_or(1));
         let all = client.reservations().await?.into_iter().filter(|held| held.id.includes(id));
-        let held = all.min_by_key(|held| (held.free < wanted, held.id.hours()));
-        let held = held.ok_or_else(|| {
-            Refused(format!(
-                "this account holds no reservation with the hours {id}: see `sublet reserve list`"
-            ))
-        })?;
+        let Some(held) = all.min_by_key(|held| (held.free < wanted, held.id.hours())) else {
+            refuse!("this account holds no reservation with the hours {id}: see `sublet reserve list`");
+        };
         let units = self.units.unwrap_or(held.free).max(1);
         Ok((held, units))
     }
@@ -188,25 +183,25 @@ impl Which {
         yes: bool,
     ) -> anyhow::Result<Vec<ReservationInfo>> {
         let (held, units) = self.find(client).await?;
-        note(format_args!(
+        note!(
             "selling {units} unit(s) of the reservation {} at {}/h each, for up to {}\n  they were issued at {}/h; machines cannot use them while they are on sale",
             self.id,
             price.about(),
             Amount(self.id.cost(units, price.0)).about(),
             held.series.price.about(),
-        ));
+        );
         confirm(yes)?;
         Ok(client.sell_reservation(self.id, &SellReservation { price, units: Some(units) }).await?)
     }
 
     async fn give_back(&self, client: &ApiClient, yes: bool) -> anyhow::Result<Vec<ReservationInfo>> {
         let (held, units) = self.find(client).await?;
-        note(format_args!(
+        note!(
             "giving {units} unit(s) of the reservation {} back from its next hour on\n  {} % of their issue price of {}/h returns to the wallet, and the rest is burned",
             self.id,
             Percent(held.series.return_bps),
             held.series.price.about(),
-        ));
+        );
         confirm(yes)?;
         Ok(client.return_reservation(self.id, &ReturnReservation { units: Some(units) }).await?)
     }
@@ -219,8 +214,8 @@ mod tests {
     #[test]
     fn a_price_by_the_hour_stays_exact() {
         let token = 10_u128.pow(18);
-        assert_eq!(["7/h", "7", "7 CTK/h"].map(hourly), [Ok(7 * token), Ok(7 * token), Ok(7 * token)]);
-        assert_eq!(hourly("0.001/s"), Ok(token / 10 * 36));
+        assert_eq!(["7/h", "7", "7 CTK/h"].map(|text| hourly(text).unwrap()), [7 * token; 3]);
+        assert_eq!(hourly("0.001/s").unwrap(), token / 10 * 36);
         assert!(hourly("0/h").is_err() && hourly("/h").is_err());
     }
 }

@@ -7,13 +7,14 @@ use sublet_api::{
 use sublet_market::sla::Percent;
 
 use crate::{
-    output::{Column, Room, fitted, short},
-    values::{size, time},
+    output::{Room, short},
+    table::Table,
+    values::{self, size, time},
 };
 
 /// `debian-12, tiny`
 pub(super) fn images(series: &SeriesInfo) -> String {
-    let names: Vec<&str> = series.traits.iter().filter_map(|one| one.strip_prefix("image=")).collect();
+    let names = values::images(&series.traits);
     if names.is_empty() { "(none named)".to_owned() } else { names.join(", ") }
 }
 
@@ -26,38 +27,17 @@ fn hourly(price: Amount) -> String {
     format!("{}/h", price.about())
 }
 
-fn account(room: Room, address: &impl ToString) -> String {
-    if room.is_wide() { address.to_string() } else { short(address) }
-}
-
-const HELD: [Column; 7] = [
-    ("reservation", 0),
-    ("size", 0),
-    ("units", 0),
-    ("free", 0),
-    ("from (UTC)", 1),
-    ("until", 0),
-    ("provider", 2),
-];
-
 pub(super) fn held(room: Room, all: &[ReservationInfo]) -> String {
-    if all.is_empty() {
-        return "this account holds no reservation: `sublet reserve offers` shows what is on sale".to_owned();
-    }
-    let rows = all.iter().map(|one| {
-        let (size, provider) = (size(&one.series.unit, room), account(room, &one.series.provider));
-        vec![
-            one.id.to_string(),
-            size,
-            one.units.to_string(),
-            one.free.to_string(),
-            minute(one.start),
-            minute(one.end),
-            provider,
-        ]
-    });
+    let table = Table::within(room, all)
+        .column("reservation", |one| one.id)
+        .column("size", |one| size(&one.series.unit, room))
+        .column("units", |one| one.units)
+        .column("free", |one| one.free)
+        .optional("from (UTC)", 1, |one| minute(one.start))
+        .column("until", |one| minute(one.end))
+        .optional("provider", 2, |one| room.hex(one.series.provider))
+        .or("this account holds no reservation: `sublet reserve offers` shows what is on sale");
     let taken: Vec<String> = all.iter().flat_map(taken).collect();
-    let table = fitted(room, &HELD, rows.collect());
     if taken.is_empty() { table } else { format!("{table}\n\n{}", taken.join("\n")) }
 }
 
@@ -76,69 +56,31 @@ fn taken(held: &ReservationInfo) -> impl Iterator<Item = String> {
     uses.chain(sales).map(|line| format!("{}: {line}", held.id))
 }
 
-const OFFERS: [Column; 10] = [
-    ("reservation", 3),
-    ("size", 0),
-    ("units", 0),
-    ("from (UTC)", 0),
-    ("until", 0),
-    ("price", 0),
-    ("seller", 1),
-    ("return", 2),
-    ("provider", 4),
-    ("images", 5),
-];
-
 pub(super) fn offers(room: Room, all: &[ReservationOffer]) -> String {
-    if all.is_empty() {
-        return "no reservation is on sale: a provider issues them with `sublet reserve issue`".to_owned();
-    }
-    let rows = all.iter().map(|one| {
-        vec![
-            one.id.to_string(),
-            size(&one.series.unit, room),
-            one.units.to_string(),
-            minute(one.start),
-            minute(one.end),
-            hourly(one.price),
-            one.seller.map_or_else(|| "provider".to_owned(), |seller| account(room, &seller)),
-            format!("{} %", Percent(one.series.return_bps)),
-            account(room, &one.series.provider),
-            images(&one.series),
-        ]
-    });
-    fitted(room, &OFFERS, rows.collect())
+    Table::within(room, all)
+        .optional("reservation", 3, |one| one.id)
+        .column("size", |one| size(&one.series.unit, room))
+        .column("units", |one| one.units)
+        .column("from (UTC)", |one| minute(one.start))
+        .column("until", |one| minute(one.end))
+        .column("price", |one| hourly(one.price))
+        .optional("seller", 1, |one| one.seller.map_or_else(|| "provider".to_owned(), |it| room.hex(it)))
+        .optional("return", 2, |one| format!("{} %", Percent(one.series.return_bps)))
+        .optional("provider", 4, |one| room.hex(one.series.provider))
+        .optional("images", 5, |one| images(&one.series))
+        .or("no reservation is on sale: a provider issues them with `sublet reserve issue`")
 }
 
-const ISSUED: [Column; 9] = [
-    ("series", 0),
-    ("size", 1),
-    ("units", 0),
-    ("set aside", 2),
-    ("from (UTC)", 3),
-    ("until", 0),
-    ("price", 0),
-    ("unsold unit-hours", 0),
-    ("paid until", 4),
-];
-
 pub(super) fn issued(room: Room, all: &[IssuedInfo]) -> String {
-    if all.is_empty() {
-        return "this node has issued no reservations: see `sublet reserve issue --help`".to_owned();
-    }
-    let rows = all.iter().map(|one| {
-        let series = &one.series;
-        vec![
-            series.number.to_string(),
-            size(&series.unit, room),
-            series.units.to_string(),
-            one.units_set_aside.to_string(),
-            minute(series.start),
-            minute(series.end),
-            hourly(series.price),
-            one.unsold_unit_hours.to_string(),
-            minute(one.paid_until),
-        ]
-    });
-    fitted(room, &ISSUED, rows.collect())
+    Table::within(room, all)
+        .column("series", |one| one.series.number)
+        .optional("size", 1, |one| size(&one.series.unit, room))
+        .column("units", |one| one.series.units)
+        .optional("set aside", 2, |one| one.units_set_aside)
+        .optional("from (UTC)", 3, |one| minute(one.series.start))
+        .column("until", |one| minute(one.series.end))
+        .column("price", |one| hourly(one.series.price))
+        .column("unsold unit-hours", |one| one.unsold_unit_hours)
+        .optional("paid until", 4, |one| minute(one.paid_until))
+        .or("this node has issued no reservations: see `sublet reserve issue --help`")
 }

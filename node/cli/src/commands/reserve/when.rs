@@ -2,27 +2,28 @@
 
 use std::time::UNIX_EPOCH;
 
+use anyhow::bail;
 use sublet_base::wall;
 
 use crate::values;
 
 /// Unix seconds of `2027-03-01`, `2027-03-01 18:00` or `2027-03-01T18:00:00Z`, in UTC; or of a duration from now, `2d`.
-pub(super) fn start(text: &str) -> Result<u64, String> {
+pub(super) fn start(text: &str) -> anyhow::Result<u64> {
     start_after(text, wall::unix_seconds())
 }
 
-fn start_after(text: &str, now: u64) -> Result<u64, String> {
+fn start_after(text: &str, now: u64) -> anyhow::Result<u64> {
     let text = text.trim();
     let date = ["", ":00", " 00:00:00"].into_iter().find_map(|rest| {
         let time = humantime::parse_rfc3339_weak(&format!("{}{rest}", text.trim_end_matches('Z'))).ok()?;
         Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
     });
     match (date, values::duration(text.trim_start_matches('+'))) {
-        (Some(time), _) if time < now => Err("that time has passed: leave --from out to start now".into()),
+        (Some(time), _) if time < now => bail!("that time has passed: leave --from out to start now"),
         (Some(time), _) => Ok(time),
         (None, Ok(seconds)) => Ok(now + u64::from(seconds)),
         (None, Err(_)) => {
-            Err("write a time in UTC, like 2027-03-01T18:00, or a duration from now, like 2d".into())
+            bail!("write a time in UTC, like 2027-03-01T18:00, or a duration from now, like 2d")
         }
     }
 }
@@ -40,7 +41,7 @@ mod tests {
             ("2h", 7_300),
             ("+2h", 7_300),
         ] {
-            assert_eq!(start_after(text, 100), Ok(time), "{text}");
+            assert_eq!(start_after(text, 100).unwrap(), time, "{text}");
         }
         for text in ["1970-01-01", "1970-01-02T01:00:00+02:00", "1970-02-30", "tomorrow", ""] {
             assert!(start_after(text, 100).is_err(), "{text}");

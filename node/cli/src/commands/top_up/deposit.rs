@@ -40,10 +40,10 @@ pub(super) async fn offer(
     }
     let amount = Amount(Token::adopted().payable(missing));
     quote::can_deposit(context, &wallet, amount.0).await?;
-    note(format_args!("the top-up moves {} from the wallet into the Market first", amount.about()));
+    note!("the top-up moves {} from the wallet into the Market first", amount.about());
     confirm(yes)?;
     match target {
-        Target::Node(client) => quote::deposit(client, amount).await,
+        Target::Node(client) => quote::deposit(client, amount.0).await,
         Target::Chain(sender) => sender.deposit(amount.0).await.map(drop),
     }
 }

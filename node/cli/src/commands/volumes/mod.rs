@@ -8,13 +8,13 @@ pub(crate) mod wait;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use clap::Subcommand;
 use sublet_api::volumes::{Secret, VolumeInfo, VolumeRequest, VolumeSettings};
 use sublet_base::text_file;
 
 use self::settings::SettingsArgs;
-use crate::{ask::confirm, context::Context, output::note};
+use crate::{ask::confirm, context::Context, output::note, values::read_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Volumes {
@@ -82,8 +82,8 @@ pub(crate) struct Named {
     name: String,
 }
 
-fn name(text: &str) -> Result<String, String> {
-    sublet_infra::volume::check_name(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+fn name(text: &str) -> anyhow::Result<String> {
+    Ok(sublet_infra::volume::check_name(text).map(|()| text.to_owned())?)
 }
 
 impl Volumes {
@@ -158,11 +158,11 @@ async fn delete(context: &Context, name: String, keep_backups: bool, yes: bool) 
         "rented storage ends with its volume: first run `sublet volume set {name} --to FOLDER`"
     );
     let verb = if keep_backups { "leaves" } else { "DELETES" };
-    note(format_args!(
+    note!(
         "deletes the volume {name}, and {verb} its {} backup(s) in {}",
         volume.backups.len(),
         volume.repository
-    ));
+    );
     confirm(yes)?;
     note("waiting for the node to finish its work on the volume…");
     let deleted =
@@ -171,8 +171,7 @@ async fn delete(context: &Context, name: String, keep_backups: bool, yes: bool) 
 }
 
 fn read_key(file: &Path) -> anyhow::Result<Secret> {
-    let text = text_file::read(file, text_file::USUAL_LIMIT)
-        .with_context(|| format!("cannot read {}", file.display()))?;
+    let text = read_text(file, text_file::USUAL_LIMIT)?;
     let exported = text.lines().find_map(|line| Some(line.split_once("RESTIC_PASSWORD=")?.1));
     let key = exported.unwrap_or(&text).trim().trim_matches(['\'', '"']);
     ensure!(

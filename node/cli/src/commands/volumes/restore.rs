@@ -9,7 +9,11 @@ use anyhow::{Context as _, ensure};
 use sublet_api::volumes::{VolumeBackup, VolumeExport, VolumeInfo};
 use sublet_base::child;
 
-use crate::{context::Context, errors::Refused, values};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    values,
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Restore {
@@ -46,16 +50,11 @@ impl Restore {
                 Refused(format!("{name} has no backup yet: see `sublet volume show {name}`"))
             });
         };
-        match volume
-            .backups
-            .iter()
-            .filter(|backup| !given.is_empty() && backup.id.starts_with(given))
-            .collect::<Vec<_>>()[..]
-        {
-            [backup] => Ok(backup),
-            _ => Err(Refused(format!(
-                "{given:?} does not name one backup of {name}: see `sublet volume show {name}`"
-            ))),
+        let mut found =
+            volume.backups.iter().filter(|backup| !given.is_empty() && backup.id.starts_with(given));
+        match (found.next(), found.next()) {
+            (Some(backup), None) => Ok(backup),
+            _ => refuse!("{given:?} does not name one backup of {name}: see `sublet volume show {name}`"),
         }
     }
 }

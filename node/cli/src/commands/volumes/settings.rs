@@ -65,25 +65,22 @@ pub(crate) struct SettingsArgs {
     yes: bool,
 }
 
-fn size(text: &str) -> Result<u32, String> {
+fn size(text: &str) -> anyhow::Result<u32> {
     values::disk(text)
         .ok()
         .filter(|gib| (1..=4_096).contains(gib))
-        .ok_or_else(|| "write whole GiB, from 1GiB to 4TiB".into())
+        .context("write whole GiB, from 1GiB to 4TiB")
 }
 
-fn price(text: &str) -> Result<Price, String> {
-    if text.contains('/') {
-        price_limit::parse(text)
-    } else {
-        Err("write the price of one GiB like 0.02/month".into())
-    }
+fn price(text: &str) -> anyhow::Result<Price> {
+    ensure!(text.contains('/'), "write the price of one GiB like 0.02/month");
+    price_limit::parse(text)
 }
 
-fn prepay(text: &str) -> Result<u32, String> {
+fn prepay(text: &str) -> anyhow::Result<u32> {
     Some(values::duration(text)?)
         .filter(|seconds| (3_600..=366 * 86_400).contains(seconds))
-        .ok_or_else(|| "write a time from 1h to 366d".into())
+        .context("write a time from 1h to 366d")
 }
 
 impl SettingsArgs {
@@ -100,9 +97,7 @@ impl SettingsArgs {
         if new.copies.is_some() && old.target.is_none() {
             new.target.get_or_insert_with(|| MARKET.to_owned());
         }
-        if let Some(missing) = storage::quote(context, client, old, &mut new, yes).await? {
-            quote::deposit(client, missing).await?;
-        }
+        quote::deposit(client, storage::quote(context, client, old, &mut new, yes).await?).await?;
         Ok(new)
     }
 

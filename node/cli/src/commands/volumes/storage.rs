@@ -12,7 +12,7 @@ use sublet_market::{
     amount::{format_about, format_duration, format_monthly},
 };
 
-use crate::{ask::confirm, commands::quote, context::Context, errors::Refused, output::note};
+use crate::{ask::confirm, commands::quote, context::Context, errors::refuse, output::note};
 
 /// What `--to` calls rented storage.
 pub(super) const MARKET: &str = "market";
@@ -64,20 +64,20 @@ impl Wish {
     }
 }
 
-/// If `new` orders or changes storage: completes its price, and has the user confirm the cost. Returns what to deposit.
+/// If `new` orders or changes storage: completes its price, and has the user confirm the cost. Returns the base units to deposit.
 pub(super) async fn quote(
     context: &Context,
     client: &ApiClient,
     old: &VolumeSettings,
     new: &mut VolumeSettings,
     yes: bool,
-) -> anyhow::Result<Option<Amount>> {
+) -> anyhow::Result<u128> {
     let changes = new.target.is_some()
         || new.copies.is_some()
         || new.size_gib.or(new.prepay).is_some()
         || new.max_price.is_some();
     if !changes || new.target.as_deref().or(old.target.as_deref()) != Some(MARKET) {
-        return Ok(None);
+        return Ok(0);
     }
     let wish = Wish {
         copies: new.copies.or(old.copies).unwrap_or(1),
@@ -87,9 +87,9 @@ pub(super) async fn quote(
     };
     let (prices, copies) = (wish.prices(&client.storage_offers().await?), usize::from(wish.copies));
     match (prices.len() < copies, old.copies) {
-        (true, None) => return Err(Refused(format!("only {}", wish.shortage(prices.len()))).into()),
+        (true, None) => refuse!("only {}", wish.shortage(prices.len())),
         // Those that have its copies may be sold out.
-        (true, Some(_)) => note(format_args!("warning: only {}", wish.shortage(prices.len()))),
+        (true, Some(_)) => note!("warning: only {}", wish.shortage(prices.len())),
         (false, _) => {}
     }
     let max_price =
@@ -98,14 +98,14 @@ pub(super) async fn quote(
     let monthly = |price: u64| format_monthly(price.saturating_mul(wish.gib.into()));
     let cheapest = prices.get(..copies).map(|prices| prices.iter().copied().fold(0, u64::saturating_add));
     let today = cheapest.map(|price| format!("{} at today's prices, ", monthly(price))).unwrap_or_default();
-    note(format_args!(
+    note!(
         "rents {copies} × {} GiB of storage: {today}at most {}, until you delete the volume\n  pays up to {} ahead, and \
          renews at half of that: if this node is off for more than {}, the backups may be DELETED",
         wish.gib,
         monthly(max_price.saturating_mul(wish.copies.into())),
         format_duration(wish.prepay.into()),
         format_duration((wish.prepay / 2).into()),
-    ));
+    );
     // One more, so that a copy can be replaced before its own lease is refunded.
     let stay =
         old.copies.filter(|_| old.size_gib == Some(wish.gib) && old.prepay >= Some(wish.prepay)).unwrap_or(0);
@@ -119,8 +119,8 @@ pub(super) async fn quote(
     let is_short = missing > 0 && leases > 1;
     if is_short {
         quote::can_deposit(context, &wallet, missing).await?;
-        note(format_args!("  deposits {}, which includes one spare copy", format_about(missing)));
+        note!("  deposits {}, which includes one spare copy", format_about(missing));
     }
     confirm(yes)?;
-    Ok(is_short.then_some(Amount(missing)))
+    Ok(if is_short { missing } else { 0 })
 }

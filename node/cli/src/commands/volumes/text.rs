@@ -6,20 +6,18 @@ use sublet_base::ssh::quoted;
 use sublet_market::amount::{format_duration, format_monthly};
 
 use crate::{
-    output::{facts, short, table},
+    ids,
+    output::{lower_case, or_empty, short},
+    table::{Facts, Table},
     values,
 };
 
 /// As restic shortens a snapshot's id.
 const ID_DIGITS: usize = 8;
 
-fn state(volume: &VolumeInfo) -> String {
-    format!("{:?}", volume.state).to_lowercase()
-}
-
 pub(crate) fn summary(volume: &VolumeInfo) -> String {
     let copies = copies(volume).map(|copies| format!("; copies: {copies}")).unwrap_or_default();
-    format!("{}, {}; last backup: {}{copies}", volume.name, state(volume), age(volume))
+    format!("{}, {}; last backup: {}{copies}", volume.name, lower_case(volume.state), age(volume))
 }
 
 fn copies(volume: &VolumeInfo) -> Option<String> {
@@ -44,17 +42,18 @@ fn storage(VolumeInfo { settings, storage, .. }: &VolumeInfo) -> Option<String> 
     ))
 }
 
-fn copy_row(copy: &CopyInfo) -> Vec<String> {
-    let leaving = copy.leaving.as_ref().map(|why| format!("to be replaced: {why}"));
-    let unattended = copy.unattended.then(|| "gets backups while this node is off".to_owned());
-    vec![
-        format!("{:.10}", copy.lease.to_string()),
-        copy.provider.as_ref().map(short).unwrap_or_default(),
-        format!("{:?}", copy.state).to_lowercase(),
-        if copy.rate.0 > 0 { monthly(copy.rate.0) } else { String::new() },
-        if copy.paid_until > 0 { values::time(copy.paid_until) } else { String::new() },
-        leaving.or(copy.error.clone()).or(unattended).unwrap_or_default(),
-    ]
+fn copy_table(copies: &[CopyInfo]) -> Table<&CopyInfo> {
+    Table::of(copies)
+        .column("lease", |copy| ids::called(copy.lease, None))
+        .column("provider", |copy| or_empty(copy.provider.as_ref().map(short)))
+        .column("state", |copy| lower_case(copy.state))
+        .column("price", |copy| or_empty((copy.rate.0 > 0).then(|| monthly(copy.rate.0))))
+        .column("paid until", |copy| or_empty((copy.paid_until > 0).then(|| values::time(copy.paid_until))))
+        .column("", |copy| {
+            let leaving = copy.leaving.as_ref().map(|why| format!("to be replaced: {why}"));
+            let unattended = copy.unattended.then(|| "gets backups while this node is off".to_owned());
+            or_empty(leaving.or(copy.error.clone()).or(unattended))
+        })
 }
 
 pub(super) fn checked(volume: &VolumeInfo) -> String {
@@ -78,23 +77,16 @@ fn problems(volume: &VolumeInfo) -> impl Iterator<Item = &String> {
 }
 
 pub(super) fn listed(all: &[VolumeInfo]) -> String {
-    if all.is_empty() {
-        return "no volumes: pass -v NAME:/PATH to `sublet run` or `sublet rent`".into();
-    }
-    let rows = all.iter().map(|one| {
-        let size = one.backups.last().map(|backup| HumanBytes(backup.bytes).to_string());
-        vec![
-            one.name.clone(),
-            state(one),
-            one.machine.clone().unwrap_or_default(),
-            size.unwrap_or_default(),
-            age(one),
-            copies(one).unwrap_or_default(),
-        ]
-    });
     let problems =
         all.iter().flat_map(|one| problems(one).map(|problem| format!("\n{}: {problem}", one.name)));
-    table(&["name", "state", "machine", "size", "last backup", "copies"], rows)
+    Table::of(all)
+        .column("name", |one| &one.name)
+        .column("state", |one| lower_case(one.state))
+        .column("machine", |one| or_empty(one.machine.as_ref()))
+        .column("size", |one| or_empty(one.backups.last().map(|backup| HumanBytes(backup.bytes))))
+        .column("last backup", age)
+        .column("copies", |one| or_empty(copies(one)))
+        .or("no volumes: pass -v NAME:/PATH to `sublet run` or `sublet rent`")
         + &problems.collect::<String>()
 }
 
@@ -102,42 +94,34 @@ pub(super) fn shown(volume: &VolumeInfo) -> String {
     let settings = &volume.settings;
     let [last, hourly, daily] =
         [settings.keep_last, settings.keep_hourly, settings.keep_daily].map(Option::unwrap_or_default);
-    let rows = [
-        ("name", Some(volume.name.clone())),
-        ("state", Some(state(volume))),
-        ("machine", volume.machine.clone()),
-        ("mounted at", volume.path.clone()),
-        ("repository", Some(volume.repository.clone())),
-        (
-            "moving to",
-            settings.target.clone().filter(|_| volume.storage.as_ref().is_some_and(|it| it.moving)),
-        ),
-        ("storage", storage(volume)),
-        ("copies", copies(volume)),
-        ("every", settings.every.map(|seconds| format_duration(seconds.into()))),
-        ("keeps", Some(format!("the last {last}, {hourly} hourly, {daily} daily"))),
-        ("before", settings.before.clone()),
-        ("after", settings.after.clone()),
-        ("last backup", Some(age(volume))),
-    ];
-    let rows = rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let mut head =
-        facts(&rows.chain(problems(volume).map(|problem| ("problem", problem.clone()))).collect::<Vec<_>>());
+    let is_moving = volume.storage.as_ref().is_some_and(|it| it.moving);
+    let mut head = Facts::of("name", &volume.name)
+        .row("state", lower_case(volume.state))
+        .rows("machine", &volume.machine)
+        .rows("mounted at", &volume.path)
+        .row("repository", &volume.repository)
+        .rows("moving to", settings.target.as_ref().filter(|_| is_moving))
+        .rows("storage", storage(volume))
+        .rows("copies", copies(volume))
+        .rows("every", settings.every.map(|seconds| format_duration(seconds.into())))
+        .row("keeps", format!("the last {last}, {hourly} hourly, {daily} daily"))
+        .rows("before", &settings.before)
+        .rows("after", &settings.after)
+        .row("last backup", age(volume))
+        .rows("problem", problems(volume))
+        .to_string();
     if let Some(storage) = volume.storage.as_ref().filter(|it| !it.copies.is_empty()) {
-        head += "\n\n";
-        head += &table(
-            &["lease", "provider", "state", "price", "paid until", ""],
-            storage.copies.iter().map(copy_row),
-        );
+        head = format!("{head}\n\n{}", copy_table(&storage.copies));
     }
     if volume.backups.is_empty() {
         return head;
     }
-    let backups = volume.backups.iter().map(|one| {
-        let id = one.id.chars().take(ID_DIGITS).collect();
-        vec![id, values::time(one.at), HumanBytes(one.bytes).to_string(), HumanBytes(one.sent).to_string()]
-    });
-    format!("{head}\n\n{}", table(&["backup", "time", "size", "sent"], backups))
+    let backups = Table::of(&volume.backups)
+        .column("backup", |one| format!("{:.ID_DIGITS$}", one.id))
+        .column("time", |one| values::time(one.at))
+        .column("size", |one| HumanBytes(one.bytes))
+        .column("sent", |one| HumanBytes(one.sent));
+    format!("{head}\n\n{backups}")
 }
 
 pub(super) fn backed_up(volume: &VolumeInfo) -> String {

@@ -11,19 +11,13 @@ use sublet_api::{
 use sublet_infra::volume::Mounts;
 
 use super::text;
-use crate::{
-    commands::follow::{self, Signals},
-    errors::Interrupted,
-    output::note,
-};
+use crate::{errors::Interrupted, ids, output::note, signals::Signals};
 
 const POLL: Duration = Duration::from_millis(300);
 
 async fn pause(signals: &mut Signals) -> Result<(), Interrupted> {
-    tokio::select! {
-        () = tokio::time::sleep(POLL) => Ok(()),
-        _ = signals.next() => Err(Interrupted("the node goes on, so keep it running: see `sublet volume list`".into())),
-    }
+    let remains = "the node goes on, so keep it running: see `sublet volume list`";
+    signals.or_interrupted(tokio::time::sleep(POLL), remains).await
 }
 
 fn newest(volume: &VolumeInfo) -> Option<String> {
@@ -90,13 +84,13 @@ pub(super) async fn backup(client: &ApiClient, name: &str) -> anyhow::Result<Vol
 pub(crate) async fn back_up_all(client: &ApiClient, lease: B256) -> anyhow::Result<()> {
     for volume in of_lease(client, Some(lease)).await?.iter().filter(|one| one.state == VolumeState::Attached)
     {
-        note(format_args!("backing up the volume {}…", volume.name));
+        note!("backing up the volume {}…", volume.name);
         match backup(client, &volume.name).await {
             Ok(volume) => note(text::backed_up(&volume)),
             Err(error) if error.is::<Interrupted>() => {
                 return Err(error.context("the machine was not stopped"));
             }
-            Err(error) => note(format_args!("warning: {error}")),
+            Err(error) => note!("warning: {error}"),
         }
     }
     Ok(())
@@ -109,17 +103,13 @@ pub(crate) async fn until_mounted(
     machine: Option<&str>,
     mounts: &Mounts,
 ) -> anyhow::Result<()> {
-    let called = follow::called(lease, machine);
+    let called = ids::called(lease, machine);
     let mut signals = Signals::new()?;
     for (name, path) in mounts {
-        note(format_args!("mounting the volume {name} at {path}…"));
+        note!("mounting the volume {name} at {path}…");
         loop {
-            match client
-                .volumes()
-                .await?
-                .into_iter()
-                .find(|one| one.name == *name && one.lease == Some(lease))
-            {
+            let all = client.volumes().await?;
+            match all.into_iter().find(|one| one.name == *name && one.lease == Some(lease)) {
                 Some(volume) if volume.state != VolumeState::Restoring => break,
                 Some(VolumeInfo { problem: Some(problem), .. }) => {
                     bail!(
@@ -144,15 +134,13 @@ pub(crate) async fn until_saved(client: &ApiClient, volumes: &[VolumeInfo]) -> a
         volumes.iter().filter(|one| matches!(one.state, VolumeState::Attached | VolumeState::Closing))
     {
         let (name, mut shown) = (&before.name, None);
-        note(format_args!(
+        note!(
             "making the last backup of the volume {name}; `sublet volume detach {name}` ends the lease without it…"
-        ));
+        );
         let mut volume = client.volume(name).await?;
         while volume.lease == before.lease {
             if let Some(problem) = volume.problem.filter(|problem| shown.as_ref() != Some(problem)) {
-                note(format_args!(
-                    "warning: {problem}\n  the lease ends without this backup after about ten minutes"
-                ));
+                note!("warning: {problem}\n  the lease ends without this backup after about ten minutes");
                 shown = Some(problem);
             }
             pause(&mut signals).await?;

@@ -16,7 +16,7 @@ use sublet_keys::WalletSigner;
 use super::{check_feed, signer};
 use crate::{
     context::Context,
-    errors::Refused,
+    errors::refuse,
     offline::{
         network_file::{Network, NetworkFile},
         network_source::read,
@@ -107,7 +107,7 @@ async fn replace(
     let replaced =
         replace_faulty(rpc_url, signer, ChainOptions::default(), deployment, progress.clone()).await;
     if replaced.is_err() && progress.exists() {
-        note(format_args!("the same command resumes from {}", progress.display()));
+        note!("the same command resumes from {}", progress.display());
     }
     let (mended, reports) = replaced?;
     mended.write(file)?;
@@ -149,12 +149,10 @@ impl<'a> Published<'a> {
             NetworkFile::read(&text, None).with_context(|| format!("the network file {name} is not used"))?;
         let identity = context.home.node_identity()?;
         if file.publisher != identity.public().to_peer_id().to_string() {
-            let problem = format!("{name} is signed by {}: use that node's home", file.publisher);
-            return Err(Refused(problem).into());
+            refuse!("{name} is signed by {}: use that node's home", file.publisher);
         }
         if !file.network.deployment.is_same_market(deployment) {
-            let problem = format!("{name} is of another market: give its deployment file with --deployment");
-            return Err(Refused(problem).into());
+            refuse!("{name} is of another market: give its deployment file with --deployment");
         }
         Ok(Self { path, network: file.network, identity })
     }

@@ -20,14 +20,16 @@ use super::{
     manage::{Managed, manager},
     named, order, proposal_id, read,
     rent::Rent,
-    said, send, values,
+    said, send,
 };
 use crate::{
     ask::despite,
     context::Context,
-    errors::Refused,
+    errors::refuse,
     offline::unlock::{self, PassphraseArgs},
-    output::{facts, note},
+    output::note,
+    table::Facts,
+    values,
 };
 
 /// A new application.
@@ -132,11 +134,9 @@ impl Create {
         });
         let address = application.address;
         context.output.print(&data, |_| {
-            let facts = facts(&[
-                ("application", address.to_string()),
-                ("name", specification.name.clone()),
-                ("workers", specification.workers().to_string()),
-            ]);
+            let facts = Facts::of("application", address)
+                .row("name", &specification.name)
+                .row("workers", specification.workers());
             format!(
                 "{facts}\nhosts join with `sublet infra join {address}`\nuntil you give it away, this wallet changes it: \
                  `sublet infra entrust {address} topology governance`"
@@ -208,9 +208,7 @@ async fn resettle(
 }
 
 fn stay(manager: Address) {
-    note(format_args!(
-        "stakes, epochs and pay stay as they are: {manager} changes them, by `sublet infra configure`"
-    ));
+    note!("stakes, epochs and pay stay as they are: {manager} changes them, by `sublet infra configure`");
 }
 
 impl Change {
@@ -254,9 +252,7 @@ impl Change {
         let (new, (chain, application)) = self.checked(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
-            return Err(
-                Refused("there is nothing to vote on: the document is the one on chain".to_owned()).into()
-            );
+            refuse!("there is nothing to vote on: the document is the one on chain");
         }
         let mut calldatas = vec![specify(&new, version, &old).abi_encode().into()];
         let timelock = application.ask(Contract::timelockCall {}).await?;
@@ -297,10 +293,10 @@ pub(super) async fn proposal(application: &Application, digits: &str) -> anyhow:
     match (found.pop(), found.len()) {
         (Some(one), 0) => Ok(one),
         (Some(_), _) => {
-            Err(Refused(format!("several proposals begin with {digits}: give more digits")).into())
+            refuse!("several proposals begin with {digits}: give more digits")
         }
         (None, _) => {
-            Err(Refused(format!("no proposal begins with {digits}: see `sublet infra status`")).into())
+            refuse!("no proposal begins with {digits}: see `sublet infra status`")
         }
     }
 }
@@ -326,10 +322,7 @@ impl Execute {
         let proposal = proposal(&application, &self.proposal).await?;
         let state = state_of(&application, proposal.id).await?;
         let Some((step, text)) = carry_out(&application, proposal, state) else {
-            return Err(Refused(format!(
-                "the proposal is {state}: only one that has passed can be executed"
-            ))
-            .into());
+            refuse!("the proposal is {state}: only one that has passed can be executed");
         };
         let done = order(context, &self.target.passphrase, step).await?;
         said(context, &application, &done, text)

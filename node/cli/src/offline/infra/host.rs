@@ -1,14 +1,20 @@
 //! What hosts do, and what they are paid from.
 
-use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
-use sublet_chain::{Application, InfraOrder, InfraPart, Version, is_epoch_overdue};
+use sublet_chain::{Application, InfraPart, Version, is_epoch_overdue};
 use sublet_contracts::{Application as Contract, IApplication::HostView, Treasury};
 use sublet_market::amount::{format_amount, format_duration};
 
-use super::{Target, find, order, said, send, values};
-use crate::{ask::despite, context::Context, errors::Refused, offline::unlock, output::note, values::time};
+use super::{Target, find, order, order_of, said, send};
+use crate::{
+    ask::despite,
+    context::Context,
+    errors::refuse,
+    offline::unlock,
+    output::note,
+    values::{self, time},
+};
 
 /// How many seats.
 #[derive(Debug, Args)]
@@ -51,40 +57,36 @@ const UNSAFE_POT: &str = "this application has the first Treasury contract, whic
 
 impl Join {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (chain, application) = find(context, &self.target.application).await?;
         // Anybody can give an application any name: money goes to an address.
         if self.target.application.parse::<Address>().is_err() {
-            let (_, application) = find(context, &self.target.application).await?;
-            return Err(Refused(format!(
+            refuse!(
                 "anybody can name an application {}: make sure that you mean {}, and give that address",
-                self.target.application, application.address
-            ))
-            .into());
+                self.target.application,
+                application.address
+            );
         }
-        let (chain, application) = find(context, &self.target.application).await?;
         let settings = application.ask(Contract::settingsCall {}).await?;
         let version = application.ask(Contract::versionCall {}).await?;
         let document = application.specification(version).await?;
         let told = document.map(|document| document.terms.seat_stake).unwrap_or_default();
         let seat = chain.deployment().unit().base_units(settings.seatStake.to::<u128>());
         if seat > self.most_stake.unwrap_or(told) {
-            return Err(Refused(format!(
+            refuse!(
                 "a slot requires a stake of {}, more than the {} in the specification: allow it with --most-stake if that \
                  is right",
                 format_amount(seat),
                 format_amount(told)
-            ))
-            .into());
+            );
         }
         let stake = seat.saturating_mul(self.seats.into());
-        note(format_args!("staking {}…", format_amount(stake)));
+        note!("staking {}…", format_amount(stake));
         let call = Contract::joinCall {
             seats: self.seats,
             did: self.did,
             certificate: self.certificate.unwrap_or_default(),
         };
-        let (application_, part, data) =
-            (Some(application.address), InfraPart::Application, call.abi_encode().into());
-        let joining = InfraOrder { application: application_, part, data, stake };
+        let joining = order_of(&application, InfraPart::Application, call, stake);
         let done = order(context, &self.target.passphrase, joining).await?;
         let text = format!(
             "staked; workers are assigned to the slots from the next epoch on: restart the node with this in \
@@ -122,7 +124,7 @@ impl Target {
         let (_, application) = find(context, &self.application).await?;
         let withdraw = context.command(&format!("infra withdraw {}", application.address));
         if own_standing(context, &application).await?.freeAt > 0 {
-            note(format_args!("this host has left already: recover its stake with `{withdraw}`"));
+            note!("this host has left already: recover its stake with `{withdraw}`");
         }
         let notice = application.ask(Contract::settingsCall {}).await?.leaveSeconds;
         let done =
@@ -167,12 +169,10 @@ impl Target {
         if application.is_drawn(&epoch).await? {
             let call = Contract::openEpochCall { header: application.header(epoch.drawBlock).await? };
             if let Err(error) = send(context, &self.passphrase, application, part, call).await {
-                note(format_args!("the next epoch could not be begun: {error}"));
+                note!("the next epoch could not be begun: {error}");
             }
         } else if epoch.drawBlock > 0 && (closes || !has_hosts) {
-            note(format_args!(
-                "the next epoch is being drawn, which takes up to 20 minutes: run this again then"
-            ));
+            note!("the next epoch is being drawn, which takes up to 20 minutes: run this again then");
         }
         Ok(())
     }
@@ -185,15 +185,10 @@ impl Fund {
             despite(&[UNSAFE_POT.to_owned()], self.yes)?;
         }
         let amount = U256::from(chain.deployment().unit().coins(self.amount));
-        let data = Treasury::fundCall { application: application.address, amount }.abi_encode().into();
-        let (application_, part) = (Some(application.address), InfraPart::Treasury);
-        let order_ = InfraOrder { application: application_, part, data, stake: self.amount };
-        let done = order(context, &self.target.passphrase, order_).await?;
-        said(
-            context,
-            &application,
-            &done,
-            &format!("added {} to the reward pool", format_amount(self.amount)),
-        )
+        let call = Treasury::fundCall { application: application.address, amount };
+        let funding = order_of(&application, InfraPart::Treasury, call, self.amount);
+        let done = order(context, &self.target.passphrase, funding).await?;
+        let text = format!("added {} to the reward pool", format_amount(self.amount));
+        said(context, &application, &done, &text)
     }
 }

@@ -1,10 +1,10 @@
 //! `sublet infra keys`: the key holders of confidential workers, and the recorded releases.
 
-use sublet_api::confidential::{ApplicationKeys, ConfidentialGroup, KeyRelease};
+use sublet_api::confidential::{ApplicationKeys, ConfidentialGroup};
 use sublet_daemon::applications;
 
 use super::find;
-use crate::{context::Context, output::table, values::time};
+use crate::{context::Context, table::Table, values::time};
 
 pub(super) async fn show(context: &Context, text: &str) -> anyhow::Result<()> {
     let (chain, application) = find(context, text).await?;
@@ -31,26 +31,16 @@ fn describe(ApplicationKeys { groups, releases }: &ApplicationKeys) -> String {
     if parts.is_empty() {
         parts.push("its specification has no confidential workers".to_owned());
     }
-    let row = |release: &KeyRelease| {
-        let names = groups
-            .iter()
-            .filter(|group| group.launch == Some(release.launch))
-            .map(|group| group.name.clone());
-        let group = names
-            .reduce(|all, name| format!("{all} or {name}"))
-            .unwrap_or_else(|| "of another seal".to_owned());
-        vec![
-            time(release.at),
-            release.epoch.to_string(),
-            release.host.to_string(),
-            release.seat.to_string(),
-            group,
-        ]
-    };
-    parts.push(if releases.is_empty() {
-        "no release is recorded".to_owned()
-    } else {
-        table(&["recorded", "epoch", "host", "slot", "group"], releases.iter().map(row))
-    });
+    let table = Table::of(releases)
+        .column("recorded", |release| time(release.at))
+        .column("epoch", |release| release.epoch)
+        .column("host", |release| release.host)
+        .column("slot", |release| release.seat)
+        .column("group", |release| {
+            let sealed = groups.iter().filter(|group| group.launch == Some(release.launch));
+            let names: Vec<&str> = sealed.map(|group| group.name.as_str()).collect();
+            if names.is_empty() { "of another seal".to_owned() } else { names.join(" or ") }
+        });
+    parts.push(table.or("no release is recorded"));
     parts.join("\n\n")
 }

@@ -15,8 +15,13 @@ use sublet_contracts::{Application as Contract, Governance};
 use sublet_daemon::applications::{effect, proposer_mark, shown_id};
 use sublet_market::OrderSignature;
 
-use super::{Module, Target, find, said, send, show};
-use crate::{context::Context, errors::Refused, offline::unlock, values::time};
+use super::{Module, Target, find, said, send};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    offline::unlock,
+    values::time,
+};
 
 /// Seconds that the other members have after the first one.
 const SIGNED_FOR: u64 = 7 * 86_400;
@@ -70,7 +75,7 @@ impl fmt::Display for Approval {
 
 /// Who changes a module: the application's own address stands for its committee.
 pub(super) async fn manager(application: &Application, module: Module) -> anyhow::Result<Address> {
-    Ok(application.ask(Contract::managerCall { module: show::module(module) }).await?)
+    Ok(application.ask(Contract::managerCall { module: module as u8 }).await?)
 }
 
 /// What has become of a call that went through: new settings may have to wait.
@@ -155,9 +160,7 @@ impl Managed {
         let until = self.signed.first().map_or(latest, |first| first.until);
         // Endpoints differ in their time.
         if until < chain.now() || until > latest.saturating_add(3_600) {
-            return Err(
-                Refused("an approval lasts for a week: start again, without --signed".to_owned()).into()
-            );
+            refuse!("an approval lasts for a week: start again, without --signed");
         }
         let domain = eip712_domain! {
             name: "Sublet Infra",

@@ -14,17 +14,16 @@ use std::path::{Path, PathBuf};
 
 use alloy::sol_types::SolCall;
 use alloy_primitives::Address;
-use anyhow::Context as _;
+use anyhow::ensure;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use sublet_api::types::{Amount, InfraTransaction, Transaction};
-use sublet_base::text_file;
 use sublet_chain::{Application, Chain, InfraOrder, InfraPart};
 use sublet_contracts::Application as Contract;
 use sublet_infra::Specification;
 
 use super::unlock::PassphraseArgs;
-use crate::{context::Context, errors::Refused, target, values};
+use crate::{context::Context, errors::refuse, target, values::read_text};
 
 /// Infrastructure on chain.
 #[derive(Debug, Subcommand)]
@@ -139,17 +138,17 @@ pub(crate) struct Target {
     passphrase: PassphraseArgs,
 }
 
-/// What somebody may change.
+/// What somebody may change, numbered as in the contract.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Module {
     /// Stakes, epochs and the number of hosts.
-    Core,
+    Core = 0,
     /// The images.
-    Artifacts,
+    Artifacts = 1,
     /// The specification.
-    Topology,
+    Topology = 2,
     /// Permissions, block lists and validators.
-    Security,
+    Security = 3,
 }
 
 impl InfraCommand {
@@ -205,12 +204,11 @@ async fn find(context: &Context, text: &str) -> anyhow::Result<(Chain, Applicati
     let mut found = named(&chain, text).await?;
     match (found.pop(), found.len()) {
         (Some(application), 0) => Ok((chain, application)),
-        (Some(_), _) => Err(Refused(format!(
-            "several applications are called {text}: give the address, see `sublet infra status`"
-        ))
-        .into()),
+        (Some(_), _) => {
+            refuse!("several applications are called {text}: give the address, see `sublet infra status`")
+        }
         (None, _) => {
-            Err(Refused(format!("no application is called {text}: see `sublet infra status`")).into())
+            refuse!("no application is called {text}: see `sublet infra status`")
         }
     }
 }
@@ -248,9 +246,12 @@ async fn send(
     part: InfraPart,
     call: impl SolCall,
 ) -> anyhow::Result<Vec<Transaction>> {
-    let data = call.abi_encode().into();
-    order(context, passphrase, InfraOrder { application: Some(application.address), part, data, stake: 0 })
-        .await
+    order(context, passphrase, order_of(application, part, call, 0)).await
+}
+
+/// A call of one of an application's contracts, which takes `stake` base units from the wallet.
+fn order_of(application: &Application, part: InfraPart, call: impl SolCall, stake: u128) -> InfraOrder {
+    InfraOrder { application: Some(application.address), part, data: call.abi_encode().into(), stake }
 }
 
 /// What was done, with its transactions.
@@ -266,8 +267,7 @@ fn said(
 
 /// Reads and checks a document.
 fn read(file: &Path) -> anyhow::Result<Specification> {
-    let about = || format!("cannot read {}", file.display());
-    let text = text_file::read(file, sublet_infra::MAX_DOCUMENT_BYTES).with_context(about)?;
+    let text = read_text(file, sublet_infra::MAX_DOCUMENT_BYTES)?;
     let (read, warnings) =
         Specification::examine(&text).map_err(|errors| crate::findings::refusal(file, &errors))?;
     crate::findings::warn(file, &warnings);
@@ -275,13 +275,10 @@ fn read(file: &Path) -> anyhow::Result<Specification> {
 }
 
 /// A proposal by its id or the first digits of it.
-fn proposal_id(text: &str) -> Result<String, String> {
+fn proposal_id(text: &str) -> anyhow::Result<String> {
     let digits = text.trim_start_matches("0x");
     let is_id =
         !digits.is_empty() && digits.len() <= 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_id {
-        Ok(digits.to_ascii_lowercase())
-    } else {
-        Err(format!("'{text}' is not an id: see `sublet infra status`"))
-    }
+    ensure!(is_id, "'{text}' is not an id: see `sublet infra status`");
+    Ok(digits.to_ascii_lowercase())
 }

@@ -5,11 +5,11 @@ use sublet_api::deployments::Document;
 use sublet_infra::{Budget, Specification, specification::RentTerms};
 use sublet_market::pricing::Price;
 
-use super::values;
 use crate::{
     commands::{deploy, price_limit},
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
+    values,
 };
 
 /// Who runs the machines.
@@ -54,11 +54,9 @@ impl Rent {
 
     /// Hands the groups to the deployment engine of the running node.
     pub(super) async fn run(self, context: &Context, specification: &Specification) -> anyhow::Result<()> {
-        let max_rate = price_limit::resolve(context, self.max_price).await?.ok_or_else(|| {
-            Refused(
-                "renting on the market needs a maximum price, such as --max-price \"0.1 CTK/h\"".to_owned(),
-            )
-        })?;
+        let Some(max_rate) = price_limit::resolve(context, self.max_price).await? else {
+            refuse!("renting on the market needs a maximum price, such as --max-price \"0.1 CTK/h\"");
+        };
         let terms = RentTerms {
             max_rate,
             lease_seconds: self.lease,

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use serde_json::json;
 use sublet_api::confidential::{NewKeyHolders, NewLaunchDraft};
@@ -23,7 +23,11 @@ use sublet_infra::{
 use tempfile::TempDir;
 
 use super::{find, read};
-use crate::{context::Context, errors::Refused, output::note};
+use crate::{
+    context::Context,
+    errors::{Refused, refuse},
+    output::note,
+};
 
 /// A specification to seal.
 #[derive(Debug, Args)]
@@ -49,14 +53,11 @@ pub(crate) struct Seal {
     force: bool,
 }
 
-fn folder_url(text: &str) -> Result<String, String> {
+fn folder_url(text: &str) -> anyhow::Result<String> {
     let is_folder =
         |url: &reqwest::Url| ["http", "https", "ipfs"].contains(&url.scheme()) && !text.contains(['?', '#']);
-    let url = text
-        .parse()
-        .ok()
-        .filter(is_folder)
-        .ok_or("write a folder's URL, such as https://files.example.org/vault")?;
+    let url = text.parse().ok().filter(is_folder);
+    let url = url.context("write a folder's URL, such as https://files.example.org/vault")?;
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }
 
@@ -69,9 +70,7 @@ fn sealable(source: &Specification) -> anyhow::Result<BTreeMap<String, TeeWorker
     let mut tees = source.tee_workers();
     tees.retain(|name, _| source.groups.iter().any(|group| group.artifact.name == *name));
     if tees.is_empty() {
-        return Err(
-            Refused("there is nothing to seal: give a group's worker the capability tee".to_owned()).into()
-        );
+        refuse!("there is nothing to seal: give a group's worker the capability tee");
     }
     for group in &source.groups {
         let workload = tees.get(&group.artifact.name).map(|tee| workload_of(group, tee));
@@ -85,14 +84,10 @@ impl Seal {
         let source = read(&self.file)?;
         let (mut tees, document) = (sealable(&source)?, self.out.join(format!("{}.yaml", source.name)));
         if fs::canonicalize(&document).ok() == Some(fs::canonicalize(&self.file)?) {
-            return Err(Refused(format!(
-                "the result would replace {}: choose another --out",
-                self.file.display()
-            ))
-            .into());
+            refuse!("the result would replace {}: choose another --out", self.file.display());
         }
         if document.exists() && !self.force {
-            return Err(Refused(format!("{} exists: pass --force to replace it", document.display())).into());
+            refuse!("{} exists: pass --force to replace it", document.display());
         }
         let (chain, application) = find(context, &self.application).await?;
         application.release_log()?;
@@ -147,10 +142,7 @@ impl Seal {
             NewKeyHolders { peers: peers.clone(), threshold: self.key_threshold.or(tee.holders.threshold) };
         if key_holders.peers.is_empty() {
             let name = &group.artifact.name;
-            return Err(Refused(format!(
-                "{name} has no key holders: pass --key-holder, or list key_holders in its tee"
-            ))
-            .into());
+            refuse!("{name} has no key holders: pass --key-holder, or list key_holders in its tee");
         }
         let request = NewLaunchDraft { image: group.artifact.uri.clone(), key_holders };
         Ok(Launch::read(context.client()?.draft_launch(&request).await?.document.as_bytes())?)
@@ -165,10 +157,7 @@ impl Seal {
     ) -> anyhow::Result<EncryptedArtifact> {
         let refuse = |why: &str| Refused(format!("the artifact {name} {why}"));
         if plain.sha256.is_some() || plain.file.contains("://") {
-            return Err(refuse(
-                "is no plain file: seal the specification that gives its path, without a checksum",
-            )
-            .into());
+            bail!(refuse("is no plain file: seal the specification that gives its path, without a checksum"));
         }
         let url =
             self.url.as_ref().ok_or_else(|| refuse("needs a place where hosts fetch it: pass --url"))?;
@@ -182,9 +171,7 @@ impl Seal {
             return Err(refuse(&format!("is outside of {}: copy it there", folder.display())).into());
         }
         if !path.is_file() {
-            return Err(
-                refuse("is no regular file: pack a folder with tar, and unpack it in the user data").into()
-            );
+            bail!(refuse("is no regular file: pack a folder with tar, and unpack it in the user data"));
         }
         let draft = into.join(name);
         let sum = File::open(path).and_then(|plain| {
@@ -199,11 +186,11 @@ impl Seal {
 /// Says who else can read a worker.
 fn note_readers(name: &str, launch: &Launch) {
     let holders = key_holders_of(launch);
-    note(format_args!("{} of {} holders release the keys of {name}", holders.needed(), holders.peers.len()));
+    note!("{} of {} holders release the keys of {name}", holders.needed(), holders.peers.len());
     if launch.images.emulated.is_some() {
-        note(format_args!("warning: {name} may be emulated, which keeps nothing from its hosts"));
+        note!("warning: {name} may be emulated, which keeps nothing from its hosts");
     }
     if launch.has_logins() {
-        note(format_args!("warning: the owners of the ssh_keys of {name} can read all that it has"));
+        note!("warning: the owners of the ssh_keys of {name} can read all that it has");
     }
 }

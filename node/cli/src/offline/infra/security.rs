@@ -10,9 +10,9 @@ use super::{
     Module,
     change::proposal,
     manage::{Managed, manager},
-    proposal_id, show, values,
+    proposal_id,
 };
-use crate::{context::Context, errors::Refused, output::note};
+use crate::{context::Context, errors::refuse, output::note, values};
 
 /// As many as the contract takes.
 const MOST_MEMBERS: usize = 32;
@@ -92,18 +92,16 @@ impl Entrust {
             })?,
         };
         if manager_ == application.address && application.ask(Contract::committeeCall {}).await?.needed == 0 {
-            let text = "there is no committee, so nobody could change it any more: name one with `sublet infra committee`";
-            return Err(Refused(text.to_owned()).into());
+            refuse!(
+                "there is no committee, so nobody could change it any more: name one with `sublet infra committee`"
+            );
         }
         if matches!(self.module, Module::Security)
             && manager(application, self.module).await? == application.ask(Contract::timelockCall {}).await?
         {
-            return Err(Refused(
-                "votes manage security, and cannot give that away: entrust another module".to_owned(),
-            )
-            .into());
+            refuse!("votes manage security, and cannot give that away: entrust another module");
         }
-        let call = Contract::entrustCall { module: show::module(self.module), manager_ };
+        let call = Contract::entrustCall { module: self.module as u8, manager_ };
         self.managed.decide(context, &found, Module::Security, call).await
     }
 }
@@ -117,7 +115,7 @@ impl Expel {
         self.managed.decide(context, &found, Module::Security, call).await?;
         if let Some((amount, due_at)) = found.1.forfeit(self.host).await? {
             let (amount, due_at) = (format_about(amount), values::time(due_at));
-            note(format_args!("{amount} are burned unless its stake is free by {due_at}"));
+            note!("{amount} are burned unless its stake is free by {due_at}");
         }
         Ok(())
     }

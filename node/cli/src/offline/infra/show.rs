@@ -6,29 +6,20 @@ use alloy::sol_types::SolCall as _;
 use alloy_primitives::Address;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
-use sublet_api::infra::{ApplicationInfo, ApplicationStatus, HostInfo, WorkerInfo};
+use sublet_api::infra::{ApplicationStatus, HostInfo};
 use sublet_chain::{Application, Chain, ChainError, Version};
 use sublet_contracts::Application as Contract;
 use sublet_daemon::applications::{self, AT_ONCE};
 use sublet_infra::Specification;
 
-use super::{Module, find};
+use super::find;
 use crate::{
     context::Context,
-    errors::Refused,
-    output::{Output, facts, note, table},
+    errors::{Refused, refuse},
+    output::{Output, note},
+    table::{Facts, Table},
     values::time,
 };
-
-/// As the contract numbers them.
-pub(super) fn module(module: Module) -> u8 {
-    match module {
-        Module::Core => 0,
-        Module::Artifacts => 1,
-        Module::Topology => 2,
-        Module::Security => 3,
-    }
-}
 
 /// A version's document, which has to be there.
 async fn specified(application: &Application, version: u32) -> anyhow::Result<Specification> {
@@ -55,11 +46,11 @@ pub(super) async fn list(context: &Context) -> anyhow::Result<()> {
     let (_, chain) = context.reader().await?;
     let all = applications::all(&chain).await?;
     context.output.print(&all, |all| {
-        let row = |one: &ApplicationInfo| {
-            let numbers = [one.version.to_string(), one.epoch.to_string()];
-            [one.name.clone(), one.application.to_string()].into_iter().chain(numbers).collect()
-        };
-        table(&["name", "application", "version", "epoch"], all.iter().map(row))
+        Table::of(all)
+            .column("name", |one| &one.name)
+            .column("application", |one| one.application)
+            .column("version", |one| one.version)
+            .column("epoch", |one| one.epoch)
     })
 }
 
@@ -78,17 +69,17 @@ pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> 
     let wanted = in_force.map_or(0, |document| document.workers());
     let unassigned = wanted.saturating_sub(status.workers.len().try_into()?);
     if unassigned > 0 {
-        note(format_args!(
+        note!(
             "workers without a host: {unassigned} of {wanted}; each needs a slot: sublet infra join {}",
             application.address
-        ));
+        );
     }
     if epoch.drawBlock > 0 && application.version == Version::Second {
         let awaited = match application.is_drawn(&epoch).await? {
             true => "a host's node to begin it",
             false => "the validators' random number, 20 minutes at most",
         };
-        note(format_args!("the next epoch waits for {awaited}"));
+        note!("the next epoch waits for {awaited}");
     }
     note_announced(&chain, &application).await
 }
@@ -98,7 +89,7 @@ pub(super) async fn note_announced(chain: &Chain, application: &Application) -> 
     if let Some((settings_, due_at)) = application.announced().await? {
         let call = Contract::changeCall { settings_ }.abi_encode();
         let what = applications::effect(application, &chain.deployment().unit(), &call).await?;
-        note(format_args!("announced for the first epoch after {}: {what}", time(due_at)));
+        note!("announced for the first epoch after {}: {what}", time(due_at));
     }
     Ok(())
 }
@@ -124,51 +115,38 @@ fn state_of(host: &HostInfo, is_expelled: bool) -> &'static str {
 
 fn told(status: &ApplicationStatus, expelled: &HashSet<Address>) -> String {
     let up = status.workers.iter().filter(|worker| worker.alive).count();
-    let mut text = facts(&[
-        ("application", format!("{} ({})", status.application, status.name)),
-        ("specification", format!("version {}", status.version)),
-        ("epoch", format!("{} since {}", status.epoch, time(status.epoch_since))),
-        ("workers", format!("{up} up of {}", status.workers.len())),
-        ("hosts", status.hosts.len().to_string()),
-        (
-            "pay",
-            format!(
-                "{} per worker and epoch, {} left in the reward pool",
-                status.pay.about(),
-                status.pot.about()
-            ),
-        ),
-    ]);
-    let row = |worker: &WorkerInfo| {
-        let state = if worker.alive {
-            format!("up since {}", time(worker.alive_since))
-        } else {
-            "not reported".into()
-        };
-        vec![worker.name.clone(), worker.host.to_string(), state, worker.attested.clone()]
-    };
-    if !status.workers.is_empty() {
-        let heads = ["worker", "host", "state", "validators"];
-        text = format!("{text}\n\n{}", table(&heads, status.workers.iter().map(row)));
-    }
-    let earned = |host: &HostInfo| {
-        vec![
-            host.host.to_string(),
-            state_of(host, expelled.contains(&host.host)).to_owned(),
-            host.seats.to_string(),
-            host.due.about(),
-            host.pending.about(),
-            host.misses.to_string(),
-        ]
-    };
-    if !status.hosts.is_empty() {
-        let heads = ["host", "state", "slots", "can collect", "may still lose", "misses"];
-        text = format!("{text}\n\n{}", table(&heads, status.hosts.iter().map(earned)));
-    }
-    for proposal in &status.proposals {
-        text = format!("{text}\n\nproposal {} is {}\n{}", proposal.id, proposal.state, proposal.description);
-    }
-    text
+    let pay = format!(
+        "{} per worker and epoch, {} left in the reward pool",
+        status.pay.about(),
+        status.pot.about()
+    );
+    let head = Facts::of("application", format!("{} ({})", status.application, status.name))
+        .row("specification", format!("version {}", status.version))
+        .row("epoch", format!("{} since {}", status.epoch, time(status.epoch_since)))
+        .row("workers", format!("{up} up of {}", status.workers.len()))
+        .row("hosts", status.hosts.len())
+        .row("pay", pay);
+    let workers = Table::of(&status.workers)
+        .column("worker", |worker| &worker.name)
+        .column("host", |worker| worker.host)
+        .column("state", |worker| match worker.alive {
+            true => format!("up since {}", time(worker.alive_since)),
+            false => "not reported".into(),
+        })
+        .column("validators", |worker| &worker.attested);
+    let hosts = Table::of(&status.hosts)
+        .column("host", |host| host.host)
+        .column("state", |host| state_of(host, expelled.contains(&host.host)))
+        .column("slots", |host| host.seats)
+        .column("can collect", |host| host.due.about())
+        .column("may still lose", |host| host.pending.about())
+        .column("misses", |host| host.misses);
+    let mut parts = vec![head.to_string(), workers.or(""), hosts.or("")];
+    parts.retain(|part| !part.is_empty());
+    parts.extend(
+        status.proposals.iter().map(|it| format!("proposal {} is {}\n{}", it.id, it.state, it.description)),
+    );
+    parts.join("\n\n")
 }
 
 pub(super) async fn verify(context: &Context, text: &str) -> anyhow::Result<()> {
@@ -178,11 +156,10 @@ pub(super) async fn verify(context: &Context, text: &str) -> anyhow::Result<()> 
     let specification = specified(&application, version).await?;
     let (epoch, ours) = application.current().await?;
     if ours != application.allotment_on_chain().await? {
-        return Err(Refused(format!(
+        refuse!(
             "the contract assigns the slots of epoch {} differently from this binary: use the release that matches it",
             epoch.number
-        ))
-        .into());
+        );
     }
     let data = json!({
         "application": application.address, "version": version, "epoch": epoch.number, "workers": ours.len(),

@@ -9,8 +9,11 @@ use sublet_api::{
     client::ApiClient,
     functions::{FunctionInfo, FunctionOptions, FunctionRequest},
 };
-use sublet_infra::quote::{QuoteInfo, QuoteKind};
-use sublet_market::{amount::format_about, function::FUNCTIONS, route::DOMAINS};
+use sublet_infra::{
+    BidPolicy,
+    quote::{QuoteInfo, QuoteKind},
+};
+use sublet_market::{function::FUNCTIONS, route::DOMAINS};
 
 use super::{limits::LimitArgs, text};
 use crate::{
@@ -18,23 +21,22 @@ use crate::{
     commands::{
         address,
         containers::{
-            bundle::Packed,
+            bundle::{self, Packed},
             images::Images,
             launch,
-            pool::{files, funds, machine::MachineArgs},
+            pool::{files, funds, machine::MachineArgs, shared::Shared},
             variables::Variables,
             workload_name,
         },
         quote,
     },
     context::Context,
-    errors::Refused,
-    output::{note, short},
+    errors::{Refused, refuse},
+    output::{daily, note, short},
 };
 
 /// Without a budget, the deposit pays all machines for so many seconds.
 const DEPOSIT_SECONDS: u32 = 3_600;
-const DAY: u128 = 86_400;
 
 #[derive(Debug, Args)]
 #[command(
@@ -93,24 +95,15 @@ impl Deploy {
         let options = self.options(before.clone().unwrap_or_default())?;
         let (via, gateway) = self.gateway(client, before.as_ref(), options.domain.is_some()).await?;
         let images = Images::new(self.machine.offers.platform(), self.send_images);
-        let (packed, needs) =
-            files::pack(context, &std::env::current_dir()?, &self.share, images, self.image.as_ref()).await?;
-        let rented = match before {
-            Some(_) => {
-                launch::read(&client.deployment(&name).await?.document)?.template.groups.into_values().next()
-            }
-            None => None,
-        };
-        let (bid, quote) = self
-            .machine
-            .bid(
-                context,
-                client,
-                self.machine.request(QuoteKind::Function, self.image.is_some(), &needs, 0)?,
-                &needs,
-                (sublet_infra::BidPolicy::default(), rented),
-            )
-            .await?;
+        let base = std::env::current_dir()?;
+        let bundle =
+            files::bundle_of(&context.home, &base, &Shared::all(&context.home, &base, &self.share)?)?;
+        let (packed, needs) = files::with_image(bundle, images, self.image.as_ref()).await?;
+        let stored = if before.is_some() { Some(launch::stored(client, &name).await?) } else { None };
+        let rented = stored.and_then(|reading| reading.template.groups.into_values().next());
+        let wanted = self.machine.request(QuoteKind::Function, self.image.is_some(), &needs, 0)?;
+        let (bid, quote) =
+            self.machine.bid(context, client, wanted, &needs, (BidPolicy::default(), rented)).await?;
         let mut request = FunctionRequest::new(name, self.port, via, bid, options);
         client.deploy_function(&request).await?;
 
@@ -124,13 +117,11 @@ impl Deploy {
         let wanted = budget.into_iter().chain(daily_budget).map(|it| it.0).fold(busy, u128::min);
         let missing = funds::missing(context, client, wanted, check.missing.0).await?;
         confirm(self.yes)?;
-        funds::deposit(client, missing).await?;
+        quote::deposit(client, missing).await?;
 
-        let upload = (self.image.is_some() || !self.share.is_empty())
-            .then(|| packed.upload(&context.home))
-            .transpose()?;
-        request.options.bundle =
-            upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
+        let has_files = self.image.is_some() || !self.share.is_empty();
+        let upload = has_files.then(|| packed.upload(&context.home)).transpose()?;
+        request.options.bundle = upload.as_ref().map(bundle::name_of);
         request.options.dry_run = false;
         let function = client.deploy_function(&request).await?;
         ensure!(
@@ -182,24 +173,20 @@ impl Deploy {
                 && traits.iter().all(|it| offer.terms.traits.contains(it))
         });
         let node = match (&self.via, before.and_then(|it| it.address.ingress)) {
-            (Some(via), _) => address::gateway_with(client, via, FUNCTIONS).await?,
+            (Some(via), _) => address::gateway(client, via, FUNCTIONS).await?,
             (None, Some(last)) => last,
             (None, None) => {
-                fitting.max_by_key(|offer| offer.points).map(|offer| offer.node).ok_or_else(|| {
-                    Refused(format!(
-                        "no offer has {}, so no gateway can serve it: name one by its peer id with --via",
-                        traits.join(" and ")
-                    ))
-                })?
+                let Some(best) = fitting.max_by_key(|offer| offer.points) else {
+                    let traits = traits.join(" and ");
+                    refuse!(
+                        "no offer has {traits}, so no gateway can serve it: name one by its peer id with --via"
+                    );
+                };
+                best.node
             }
         };
-        Ok((
-            node,
-            offers
-                .iter()
-                .find(|offer| offer.node == node)
-                .map_or_else(|| short(&node), |offer| short(&offer.provider)),
-        ))
+        let offer = offers.iter().find(|offer| offer.node == node);
+        Ok((node, offer.map_or_else(|| short(&node), |offer| short(&offer.provider))))
     }
 }
 
@@ -216,13 +203,13 @@ fn print_quote(
     is_update: bool,
 ) {
     let FunctionRequest { name, machine, options, .. } = request;
-    let daily = |machines: u32| format_about(u128::from(quote.terms.max_rate) * u128::from(machines) * DAY);
-    note(format_args!(
+    let daily = |machines| daily(quote.terms.max_rate, machines);
+    note!(
         "{name}: {}\n  each has {}\n{}",
         text::scaling(options.scaling),
         quote::size(&machine.terms),
         quote::prices(quote)
-    ));
+    );
     if is_update {
         note("  replaces the image, command, variables, files and machine of the function with this name");
     }
@@ -237,9 +224,9 @@ fn print_quote(
             daily(options.scaling.max)
         ),
     });
-    note(format_args!(
+    note!(
         "  it scales while your node runs, and is paid from your Market balance\n  requests come through the gateway {gateway}, which can read them"
-    ));
+    );
     let sent: Vec<&str> = packed
         .disclosed
         .iter()
@@ -247,6 +234,6 @@ fn print_quote(
         .chain((!options.environment.is_empty()).then_some("its variables"))
         .collect();
     if !sent.is_empty() {
-        note(format_args!("  providers can read: {}", sent.join(", ")));
+        note!("  providers can read: {}", sent.join(", "));
     }
 }

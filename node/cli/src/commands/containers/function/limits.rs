@@ -12,7 +12,7 @@ use crate::{commands::containers::terms, values};
 #[derive(Debug, Clone, Copy)]
 struct Limit(Option<Amount>);
 
-fn limit(text: &str, amount: fn(&str) -> Result<u128, String>) -> Result<Limit, String> {
+fn limit(text: &str, amount: fn(&str) -> anyhow::Result<u128>) -> anyhow::Result<Limit> {
     Ok(Limit(if text == "none" { None } else { Some(Amount(amount(text)?)) }))
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod text;
 use std::time::Duration;
 
 use clap::Subcommand;
+use sublet_api::functions::FunctionInfo;
 
 use super::{launch, workload_name};
 use crate::{ask::confirm, context::Context, output::note};
@@ -60,14 +61,13 @@ impl Function {
                 let before = client.show_function(&workload_name(&name)).await?;
                 let limits = limits.change(&before);
                 let budget = text::budget(limits.budget, limits.daily_budget);
-                note(format_args!(
+                note!(
                     "{}: {}\n  budget: {}",
                     before.name,
                     text::scaling(limits.scaling),
                     budget.as_deref().unwrap_or("none")
-                ));
-                let deployment = launch::read(&client.deployment(&before.name).await?.base.document)?;
-                for group in deployment.template.groups.values() {
+                );
+                for group in launch::stored(&client, &before.name).await?.template.groups.values() {
                     note(text::daily_cost(limits.scaling, group.max_rate));
                 }
                 confirm(yes)?;
@@ -82,18 +82,15 @@ impl Function {
                 .print(&client.function_logs(&workload_name(&name)).await?, |all| text::logs(all)),
             Self::Rm { name, yes } => {
                 let found = client.show_function(&workload_name(&name)).await?;
-                note(format_args!(
+                note!(
                     "removes {} with its address, and waits until its {} machine(s) have ended",
-                    found.name, found.machines
-                ));
+                    found.name,
+                    found.machines
+                );
                 confirm(yes)?;
                 let ended = client.remove_function(&found.name).await?;
-                while client
-                    .functions()
-                    .await?
-                    .iter()
-                    .any(|it| (&it.name, it.state) == (&ended.name, ended.state))
-                {
+                let is_ending = |it: &FunctionInfo| it.name == ended.name && it.state == ended.state;
+                while client.functions().await?.iter().any(is_ending) {
                     tokio::time::sleep(POLL).await;
                 }
                 context.output.print(&ended, |it| format!("{} is removed", it.name))

@@ -4,13 +4,12 @@ use sublet_api::{
     functions::{FunctionInfo, FunctionLog, FunctionScaling, InvocationInfo},
     types::Amount,
 };
-use sublet_market::amount::{format_about, format_duration};
+use sublet_market::amount::format_duration;
 
-use crate::output::{facts, table};
-
-fn state(function: &FunctionInfo) -> String {
-    format!("{:?}", function.state).to_lowercase()
-}
+use crate::{
+    output::{daily, lower_case},
+    table::{Facts, Table},
+};
 
 fn problem(function: &FunctionInfo) -> Option<&String> {
     function.problem.as_ref().or(function.address.problem.as_ref())
@@ -29,11 +28,11 @@ pub(super) fn scaling(FunctionScaling { min, max, concurrency, idle, .. }: Funct
 
 /// What its machines cost at the price limit `rate`, as a line of a quote.
 pub(super) fn daily_cost(FunctionScaling { min, max, .. }: FunctionScaling, rate: u64) -> String {
-    let [idle, busy] = [min, max].map(|count| format_about(u128::from(rate) * u128::from(count) * 86_400));
+    let [idle, busy] = [min, max].map(|count| daily(rate, count));
     format!("  a day costs at most {idle} without requests, and {busy} with all machines")
 }
 
-pub(super) fn budget(total: Option<Amount>, daily: Option<Amount>) -> Option<String> {
+pub(crate) fn budget(total: Option<Amount>, daily: Option<Amount>) -> Option<String> {
     let limits = [(daily, "a day"), (total, "in all")]
         .into_iter()
         .filter_map(|(amount, period)| Some(format!("{} {period}", amount?)));
@@ -41,44 +40,33 @@ pub(super) fn budget(total: Option<Amount>, daily: Option<Amount>) -> Option<Str
 }
 
 pub(super) fn listed(all: &[FunctionInfo]) -> String {
-    if all.is_empty() {
-        return "no functions: deploy one with `sublet function deploy IMAGE --port 8080`".into();
-    }
-    let row = |it: &FunctionInfo| {
-        vec![
-            it.name.clone(),
-            state(it),
-            format!("{}/{}", it.ready, it.machines),
-            it.invocations.count.to_string(),
-            it.address.urls.join(" "),
-        ]
-    };
     let problems = all.iter().filter_map(|it| Some(format!("\n{}: {}", it.name, problem(it)?)));
-    table(&["name", "state", "ready", "invocations", "address"], all.iter().map(row))
+    Table::of(all)
+        .column("name", |it| &it.name)
+        .column("state", |it| lower_case(it.state))
+        .column("ready", |it| format!("{}/{}", it.ready, it.machines))
+        .column("invocations", |it| it.invocations.count)
+        .column("address", |it| it.address.urls.join(" "))
+        .or("no functions: deploy one with `sublet function deploy IMAGE --port 8080`")
         + &problems.collect::<String>()
 }
 
-pub(super) fn shown(function: &FunctionInfo) -> String {
+pub(super) fn shown(function: &FunctionInfo) -> Facts {
     let FunctionInfo { name, machines, ready, running, waiting, rejected, .. } = function;
-    let mut rows = vec![("name", name.clone()), ("state", state(function))];
-    rows.extend(function.address.urls.iter().map(|url| ("address", url.clone())));
-    rows.extend(function.image.clone().map(|image| ("image", image)));
     let prepaid = if *machines > 0 { ", with what is paid in advance" } else { "" };
-    rows.extend([
-        ("scaling", scaling(function.scaling)),
-        ("machines", format!("{machines}, of which {ready} ready")),
-        ("requests", format!("{running} running, {waiting} waiting, {rejected} rejected so far")),
-        ("invocations", invocations(function.invocations)),
-        ("cost", format_about(function.spent.0) + prepaid),
-    ]);
-    rows.extend(budget(function.budget, function.daily_budget).map(|text| ("budget", text)));
-    if let Some(problem) = problem(function) {
-        rows.extend([
-            ("problem", problem.clone()),
-            ("see also", format!("`sublet function logs {name}`, `sublet deploy show {name}`")),
-        ]);
-    }
-    facts(&rows)
+    let commands = format!("`sublet function logs {name}`, `sublet deploy show {name}`");
+    Facts::of("name", name)
+        .row("state", lower_case(function.state))
+        .rows("address", &function.address.urls)
+        .rows("image", &function.image)
+        .row("scaling", scaling(function.scaling))
+        .row("machines", format!("{machines}, of which {ready} ready"))
+        .row("requests", format!("{running} running, {waiting} waiting, {rejected} rejected so far"))
+        .row("invocations", invocations(function.invocations))
+        .row("cost", function.spent.about() + prepaid)
+        .rows("budget", budget(function.budget, function.daily_budget))
+        .rows("problem", problem(function))
+        .rows("see also", problem(function).map(|_| commands))
 }
 
 pub(super) fn logs(all: &[FunctionLog]) -> String {

@@ -25,11 +25,11 @@ pub(super) fn matching(base: &Path, pattern: &str) -> anyhow::Result<BTreeSet<Pa
     let (files, others): (BTreeSet<_>, BTreeSet<_>) = found.into_iter().partition(|path| path.is_file());
     ensure!(!files.is_empty() && !pattern.ends_with('/'), "no file matches: name files, as in 'clips/*.mov'");
     if let Some(first) = others.first() {
-        note(format_args!(
+        note!(
             "warning: {pattern} also matches {} folder(s) or special file(s), such as {}, which get no task",
             others.len(),
             first.display()
-        ));
+        );
     }
     Ok(files)
 }

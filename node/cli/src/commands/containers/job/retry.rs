@@ -14,11 +14,14 @@ use sublet_market::amount::format_about;
 use super::{start::check_split, wait};
 use crate::{
     ask::{can_ask, confirm},
-    commands::containers::{
-        bundle::Packed,
-        pool::{files, funds, shared::Shared},
-        terms,
-        variables::Variables,
+    commands::{
+        containers::{
+            bundle::{self, Packed},
+            pool::{files, funds, shared::Shared},
+            terms,
+            variables::Variables,
+        },
+        quote,
     },
     context::Context,
     output::note,
@@ -105,13 +108,9 @@ impl Retry {
         let tasks = job.tasks - job.done - if self.skip_failed { job.failed } else { 0 };
         if tasks > 0 {
             let left = budget.saturating_sub(job.spent.0);
-            note(format_args!(
-                "{}: {tasks} task(s) to run, for at most {} more",
-                job.name,
-                format_about(left)
-            ));
+            note!("{}: {tasks} task(s) to run, for at most {} more", job.name, format_about(left));
             for change in renewal.iter().flat_map(|it| &it.changes).chain(&changes) {
-                note(format_args!("  {change}"));
+                note!("  {change}");
             }
             // A running job's leases hold a part of it.
             let wanted =
@@ -121,11 +120,10 @@ impl Retry {
             // No flag has asked for the new files, which providers can read and which end the running tasks.
             let may_surprise = renewal.is_some() && self.share.is_empty() && can_ask();
             confirm(self.yes || !(spends_more || may_surprise))?;
-            funds::deposit(client, missing).await?;
+            quote::deposit(client, missing).await?;
         }
         let upload = renewal.map(|it| it.packed.upload(&context.home)).transpose()?;
-        request.bundle =
-            upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
+        request.bundle = upload.as_ref().map(bundle::name_of);
         request.dry_run = false;
         wait::follow(context, client, client.retry_job(&self.name, &request).await?, self.detach).await
     }
@@ -159,10 +157,10 @@ impl Retry {
             return Ok(None);
         }
         if let Some(gone) = known.iter().find(|path| self.share.is_empty() && !path.exists()) {
-            note(format_args!(
+            note!(
                 "warning: {} is gone, so all shared files stay as they were: --share names new ones",
                 gone.display()
-            ));
+            );
             return Ok(None);
         }
         let base = std::env::current_dir()?;

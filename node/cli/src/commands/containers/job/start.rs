@@ -17,16 +17,12 @@ use sublet_api::{
 use sublet_base::home;
 use sublet_infra::quote::{QuoteInfo, QuoteKind};
 
-use super::{
-    file,
-    tasks::{Sources, text_of},
-    wait,
-};
+use super::{file, tasks::Sources, wait};
 use crate::{
     ask::confirm,
     commands::{
         containers::{
-            bundle::Packed,
+            bundle::{self, Packed},
             images::Images,
             pool::{files, funds, machine::MachineArgs, shared::Shared},
             terms::round_up,
@@ -35,9 +31,9 @@ use crate::{
         quote,
     },
     context::Context,
-    errors::Refused,
+    errors::{Refused, refuse},
     output::note,
-    values,
+    values::{self, text_of},
 };
 
 #[derive(Debug, Args)]
@@ -131,12 +127,10 @@ impl Start {
         quote::print_extras(&check);
         let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
         confirm(self.yes)?;
-        funds::deposit(client, missing).await?;
-        let upload = (spec.image.is_some() || !spec.share.is_empty())
-            .then(|| packed.upload(&context.home))
-            .transpose()?;
-        request.options.bundle =
-            upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
+        quote::deposit(client, missing).await?;
+        let has_files = spec.image.is_some() || !spec.share.is_empty();
+        let upload = has_files.then(|| packed.upload(&context.home)).transpose()?;
+        request.options.bundle = upload.as_ref().map(bundle::name_of);
         request.options.dry_run = false;
         wait::follow(context, client, client.start_job(&request).await?, self.detach).await
     }
@@ -171,16 +165,8 @@ impl Spec {
         // A lost machine costs a job only its running tasks.
         let mut usual = sublet_infra::BidPolicy::default();
         usual.interruptible = true;
-        let (bid, quote) = self
-            .machine
-            .bid(
-                context,
-                client,
-                self.machine.request(QuoteKind::Job, self.image.is_some(), &needs, largest)?,
-                &needs,
-                (usual, None),
-            )
-            .await?;
+        let wanted = self.machine.request(QuoteKind::Job, self.image.is_some(), &needs, largest)?;
+        let (bid, quote) = self.machine.bid(context, client, wanted, &needs, (usual, None)).await?;
         let out = text_of(&base.join(self.out.as_deref().unwrap_or(name.as_ref())))?.to_owned();
         let mut request = JobRequest::new(name, self.command.clone(), tasks, out, Amount(budget), bid);
         request.options = options;
@@ -224,23 +210,18 @@ fn print_quote(
 ) -> Result<(), Refused> {
     let JobRequest { name, tasks, out, budget, machine, options, .. } = request;
     if options.verify_bps > 0 && quote.providers < 2 {
-        return Err(Refused(
-            "--verify needs two providers, and one fits: raise --max-rate, or leave it out".into(),
-        ));
+        refuse!("--verify needs two providers, and one fits: raise --max-rate, or leave it out");
     }
-    note(format_args!(
+    note!(
         "{name}: {} task(s) on up to {} machine(s) with at least {}\n{}\n  spends at most {budget}, and pauses there\n  \
          results go to {out}, while your node runs",
         tasks.len(),
         options.machines.unwrap_or(1),
         quote::size(&machine.terms),
         quote::prices(quote)
-    ));
+    );
     if options.verify_bps > 0 {
-        note(format_args!(
-            "  repeats {} % of the tasks at a second provider",
-            f64::from(options.verify_bps) / 100.0
-        ));
+        note!("  repeats {} % of the tasks at a second provider", f64::from(options.verify_bps) / 100.0);
     }
     if tasks.iter().any(|task| task.input.is_some())
         && !request.command.iter().any(|word| word.contains("{in}"))
@@ -253,7 +234,7 @@ fn print_quote(
     });
     let sent: Vec<_> = inputs.into_iter().chain(packed.disclosed.iter().cloned()).collect();
     if !sent.is_empty() {
-        note(format_args!("  providers can read: {}", sent.join(", ")));
+        note!("  providers can read: {}", sent.join(", "));
     }
     Ok(())
 }

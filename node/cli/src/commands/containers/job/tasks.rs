@@ -11,9 +11,9 @@ use sublet_api::{
     jobs::TaskRequest,
     tasks::{self, TaskRange, task},
 };
-use sublet_base::text_file;
 
 use super::patterns::matching;
+use crate::values::{read_text, text_of};
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Tasks")]
@@ -27,10 +27,6 @@ pub(super) struct Sources {
     /// One task for each line of this file, whose tab-separated fields are {1}, {2} and so on.
     #[arg(long, value_name = "FILE")]
     params: Option<PathBuf>,
-}
-
-pub(super) fn text_of(path: &Path) -> anyhow::Result<&str> {
-    path.to_str().with_context(|| format!("the path {} is not UTF-8: rename it", path.display()))
 }
 
 impl Sources {
@@ -51,7 +47,7 @@ impl Sources {
 
 /// Each line is combined with `copies` other tasks.
 fn of_lines(file: &Path, copies: usize) -> anyhow::Result<Vec<TaskRequest>> {
-    let text = text_file::read(file, 32 << 20).with_context(|| format!("cannot read {}", file.display()))?;
+    let text = read_text(file, 32 << 20)?;
     let all =
         tasks::of_lines_checked(&text, copies).with_context(|| format!("--params {}", file.display()))?;
     ensure!(!all.is_empty(), "{} is empty: write one task's parameters on each line", file.display());

@@ -1,18 +1,13 @@
 //! Jobs and tasks as text.
 
-use std::fmt::Debug;
-
 use sublet_api::jobs::{JobInfo, JobState, TaskInfo, TaskLog};
 use sublet_market::amount::{format_about, format_duration};
 
 use crate::{
-    output::{facts, short, table},
+    output::{lower_case, or_empty, short},
+    table::{Facts, Table},
     values,
 };
-
-pub(super) fn word(state: impl Debug) -> String {
-    format!("{state:?}").to_lowercase()
-}
 
 fn counts(job: &JobInfo) -> String {
     let failed = if job.failed > 0 { format!(", {} failed", job.failed) } else { String::new() };
@@ -34,61 +29,45 @@ pub(super) fn progress(job: &JobInfo) -> String {
 }
 
 pub(super) fn listed(all: &[JobInfo]) -> String {
-    if all.is_empty() {
-        return "no jobs: start one with `sublet job run`".into();
-    }
-    let row = |job: &JobInfo| {
-        vec![
-            job.name.clone(),
-            word(job.state),
-            counts(job),
-            format_about(job.spent.0),
-            values::time(job.created_at),
-        ]
-    };
-    table(&["name", "state", "tasks", "spent", "started"], all.iter().map(row))
+    Table::of(all)
+        .column("name", |job| &job.name)
+        .column("state", |job| lower_case(job.state))
+        .column("tasks", counts)
+        .column("spent", |job| job.spent.about())
+        .column("started", |job| values::time(job.created_at))
+        .or("no jobs: start one with `sublet job run`")
 }
 
-pub(super) fn shown(job: &JobInfo, failed: &[TaskInfo]) -> String {
-    let mut rows = vec![("name", job.name.clone()), ("state", word(job.state)), ("tasks", counts(job))];
-    rows.extend(
-        (job.leases > 0).then(|| ("pool", format!("{}, {} task(s) running", machines(job), job.running))),
-    );
-    rows.extend(job.seconds_left.map(|seconds| ("time left", format!("about {}", format_duration(seconds)))));
-    rows.extend([
-        ("spent", format!("{} of {}", format_about(job.spent.0), job.budget)),
-        ("results", job.out.clone()),
-    ]);
-    rows.extend(job.problem.clone().map(|problem| ("problem", problem)));
-    rows.extend(job.notices.iter().map(|it| {
-        let what = it
-            .ends_at
-            .map_or_else(|| "will stop it".to_owned(), |at| format!("takes it back at {}", values::time(at)));
-        ("notice", format!("{}: its provider {what}, so further tasks run elsewhere", short(&it.lease)))
-    }));
-    rows.extend(job.avoided.iter().map(|it| {
+pub(super) fn shown(job: &JobInfo, failed: &[TaskInfo]) -> Facts {
+    let notices = job.notices.iter().map(|it| {
+        let what = it.ends_at.map(|at| format!("takes it back at {}", values::time(at)));
+        let what = what.as_deref().unwrap_or("will stop it");
+        format!("{}: its provider {what}, so further tasks run elsewhere", short(&it.lease))
+    });
+    let avoided = job.avoided.iter().map(|it| {
         let why = if it.wrong_output { "its output was wrong" } else { "it failed where others did not" };
-        ("avoids", format!("{}: {why}", it.provider))
-    }));
-    rows.extend(
-        failed.iter().map(|task| {
-            ("failed", format!("{}: {}", task.name, task.problem.as_deref().unwrap_or_default()))
-        }),
-    );
-    facts(&rows)
+        format!("{}: {why}", it.provider)
+    });
+    Facts::of("name", &job.name)
+        .row("state", lower_case(job.state))
+        .row("tasks", counts(job))
+        .rows("pool", (job.leases > 0).then(|| format!("{}, {} task(s) running", machines(job), job.running)))
+        .rows("time left", job.seconds_left.map(|seconds| format!("about {}", format_duration(seconds))))
+        .row("spent", format!("{} of {}", job.spent.about(), job.budget))
+        .row("results", &job.out)
+        .rows("problem", &job.problem)
+        .rows("notice", notices)
+        .rows("avoids", avoided)
+        .rows("failed", failed.iter().map(|it| format!("{}: {}", it.name, or_empty(it.problem.as_ref()))))
 }
 
-pub(super) fn tasks(all: &[TaskInfo]) -> String {
-    let row = |task: &TaskInfo| {
-        vec![
-            task.name.clone(),
-            word(task.state) + if task.verified { ", verified" } else { "" },
-            task.provider.as_ref().map(short).unwrap_or_default(),
-            task.millis.map(|millis| format_duration(millis.div_ceil(1_000))).unwrap_or_default(),
-            task.problem.clone().unwrap_or_else(|| task.outputs.join(" ")),
-        ]
-    };
-    table(&["task", "state", "provider", "time", "result"], all.iter().map(row))
+pub(super) fn tasks(all: &[TaskInfo]) -> Table<&TaskInfo> {
+    Table::of(all)
+        .column("task", |task| &task.name)
+        .column("state", |task| lower_case(task.state) + if task.verified { ", verified" } else { "" })
+        .column("provider", |task| task.provider.as_ref().map(short).unwrap_or_default())
+        .column("time", |task| task.millis.map(|it| format_duration(it.div_ceil(1_000))).unwrap_or_default())
+        .column("result", |task| task.problem.clone().unwrap_or_else(|| task.outputs.join(" ")))
 }
 
 pub(super) fn logs(all: &[TaskLog], with_names: bool) -> String {

@@ -10,10 +10,10 @@ use sublet_api::{
 
 use super::text;
 use crate::{
-    commands::follow::Signals,
     context::Context,
-    errors::{Exited, Interrupted, Shown},
-    output::note,
+    errors::{Exited, Shown},
+    output::{lower_case, note},
+    signals::Signals,
 };
 
 const POLL: Duration = Duration::from_millis(500);
@@ -32,24 +32,24 @@ pub(super) async fn follow(
 ) -> anyhow::Result<()> {
     let command = |verb: &str| context.command(&format!("job {verb} {}", job.name));
     if detach {
-        note(format_args!("follow it with `{}`", command("wait")));
+        note!("follow it with `{}`", command("wait"));
         return context.output.print(&job, |job| job.name.clone());
     }
     let ended = until_still(context, client, job.clone()).await?;
     show(context, &context.client()?, &ended).await?;
     if ended.failed > 0 {
-        note(format_args!(
+        note!(
             "{} task(s) failed: see `{}`, and run them again with `{}`",
             ended.failed,
             command("logs"),
             command("retry")
-        ));
+        );
     }
     match ended.state {
         JobState::Done => Ok(()),
         JobState::Failed => Err(Exited(1).into()),
         state => {
-            Err(Shown(format!("the job is {}: `{}` lets it go on", text::word(state), command("retry")))
+            Err(Shown(format!("the job is {}: `{}` lets it go on", lower_case(state), command("retry")))
                 .into())
         }
     }
@@ -74,14 +74,9 @@ pub(super) async fn until_still(
     client: &ApiClient,
     job: JobInfo,
 ) -> anyhow::Result<JobInfo> {
-    let (mut signals, name) = (Signals::new()?, job.name.clone());
-    tokio::select! {
-        ended = watch(context, client.clone(), job) => ended,
-        _ = signals.next() => {
-            let cancel = context.command(&format!("job cancel {name}"));
-            Err(Interrupted(format!("{name} goes on in the background; end it with `{cancel}`")).into())
-        }
-    }
+    let cancel = context.command(&format!("job cancel {}", job.name));
+    let remains = format!("{} goes on in the background; end it with `{cancel}`", job.name);
+    Signals::new()?.or_interrupted(Box::pin(watch(context, client.clone(), job)), &remains).await?
 }
 
 async fn watch(context: &Context, mut client: ApiClient, mut job: JobInfo) -> anyhow::Result<JobInfo> {
@@ -96,7 +91,7 @@ async fn watch(context: &Context, mut client: ApiClient, mut job: JobInfo) -> an
             printed_at = Some(Instant::now());
         }
         if let Some(new) = job.problem.as_ref().filter(|_| job.problem != problem) {
-            bar.suspend(|| note(format_args!("warning: {new}")));
+            bar.suspend(|| note!("warning: {new}"));
             problem = Some(new.clone());
         }
         tokio::time::sleep(POLL).await;

@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use sublet_base::home::Home;
@@ -15,24 +15,11 @@ use crate::{
         images::Images,
         terms::Needs,
     },
-    context::Context,
     output::note,
 };
 
 /// Of the warnings about files that do not arrive.
 const MAX_WARNINGS: usize = 10;
-
-/// The shared files, and what a machine needs to get the image.
-pub(in super::super) async fn pack(
-    context: &Context,
-    base: &Path,
-    share: &[PathBuf],
-    images: Images<'_>,
-    image: Option<&String>,
-) -> anyhow::Result<(Packed, Needs)> {
-    let shared = Shared::all(&context.home, base, share)?;
-    with_image(bundle_of(&context.home, base, &shared)?, images, image).await
-}
 
 /// A bundle with the shared files. It warns of those that will not be as they are here.
 pub(in super::super) fn bundle_of(home: &Home, base: &Path, shared: &[Shared]) -> anyhow::Result<Bundle> {
@@ -50,9 +37,9 @@ pub(in super::super) fn bundle_of(home: &Home, base: &Path, shared: &[Shared]) -
         }
         warnings.extend(one.losses(shared));
     }
-    warnings.iter().take(MAX_WARNINGS).for_each(|warning| note(format_args!("warning: {warning}")));
+    warnings.iter().take(MAX_WARNINGS).for_each(|warning| note!("warning: {warning}"));
     if warnings.len() > MAX_WARNINGS {
-        note(format_args!("warning: {} more shared files have such faults", warnings.len() - MAX_WARNINGS));
+        note!("warning: {} more shared files have such faults", warnings.len() - MAX_WARNINGS);
     }
     Ok(bundle)
 }
@@ -63,7 +50,7 @@ pub(in super::super) async fn with_image(
     images: Images<'_>,
     image: Option<&String>,
 ) -> anyhow::Result<(Packed, Needs)> {
-    let pulls = images.provide(&image.into_iter().cloned().collect(), &mut bundle).await?;
+    let pulls = images.provide(&image.into_iter().cloned().collect(), &mut bundle).await?.pulls;
     let packed = bundle.finish()?;
     let needs = Needs { pulls, bundle_bytes: packed.bytes, ..Needs::default() };
     Ok((packed, needs))

@@ -1,6 +1,6 @@
 //! Puts a pool's budget into the Market, so that it runs unattended. Amounts are base units.
 
-use sublet_api::{client::ApiClient, types::Amount};
+use sublet_api::client::ApiClient;
 use sublet_market::{Token, amount::format_about};
 
 use crate::{commands::quote, context::Context, output::note};
@@ -21,19 +21,15 @@ pub(crate) async fn missing(
     let can_send = wallet.operator.is_none() && quote::can_deposit(context, &wallet, wanted).await.is_ok();
     let missing = minimum.max(if can_send { wanted } else { 0 });
     if missing > 0 {
-        note(format_args!("  moves {} from the wallet into the Market first", format_about(missing)));
+        note!("  moves {} from the wallet into the Market first", format_about(missing));
     }
     if let available = free.saturating_add(missing)
         && available < budget
     {
-        note(format_args!(
+        note!(
             "  warning: the Market has only {} for it: see `sublet wallet balance`",
             format_about(available)
-        ));
+        );
     }
     Ok(missing)
-}
-
-pub(crate) async fn deposit(client: &ApiClient, amount: u128) -> anyhow::Result<()> {
-    if amount == 0 { Ok(()) } else { quote::deposit(client, Amount(amount)).await }
 }

@@ -4,6 +4,7 @@ use clap::Args;
 use sublet_api::{client::ApiClient, types::BidRequest};
 use sublet_infra::{
     BidPolicy, Group,
+    container::default_image,
     job::reserved_memory_mib,
     quote::{QuoteInfo, QuoteKind, QuoteRequest},
 };
@@ -11,7 +12,7 @@ use sublet_market::{MachineSpec, Resources, pricing::Price};
 
 use crate::{
     commands::{
-        containers::terms::{self, DOCKER, DOCKER_GPU, Needs, OfferArgs},
+        containers::terms::{self, Needs, OfferArgs},
         price_limit, quote,
     },
     context::Context,
@@ -75,8 +76,7 @@ impl MachineArgs {
             gpus,
             ..Resources::default()
         };
-        let image =
-            self.machine_image.as_deref().unwrap_or(if gpus > 0 { DOCKER_GPU } else { DOCKER }).to_owned();
+        let image = self.machine_image.as_deref().unwrap_or(default_image(gpus)).to_owned();
         let traits = values::with_uptime(self.offers.traits(needs), None)?;
         let mut request = QuoteRequest::new(unit, image, traits, self.prepay.unwrap_or(DEFAULT_PREPAY));
         request.kind = kind;

@@ -14,6 +14,8 @@ use anyhow::{Context as _, bail, ensure};
 use sublet_api::jobs::SharedPath;
 use sublet_base::home::Home;
 
+use crate::values::text_of;
+
 /// So many changed files are named.
 const MAX_NAMED: usize = 5;
 
@@ -155,9 +157,7 @@ impl Shared {
 
     /// For the job whose results go to `out`.
     pub(in super::super) fn record(&self, out: &Path) -> anyhow::Result<SharedPath> {
-        let path = self.path.to_str();
-        let path =
-            path.with_context(|| format!("the path {} is not UTF-8: rename it", self.path.display()))?;
+        let path = text_of(&self.path)?;
         let files = self.sources(out);
         let mut listing = Vec::new();
         for (name, file) in &files {

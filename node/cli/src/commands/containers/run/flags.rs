@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, path::Path};
 
+use anyhow::ensure;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use self::Kind::{Ignored, Refused, Switch, Value};
@@ -198,11 +199,8 @@ fn argument(name: &'static str, kind: Kind) -> Arg {
             flag.value_name(example).allow_negative_numbers(true).value_parser(move |text: &str| {
                 let fits =
                     regex_lite::Regex::new(&format!("^(?s:{pattern})$")).is_ok_and(|it| it.is_match(text));
-                if fits {
-                    Ok(text.to_owned())
-                } else {
-                    Err(format!("Docker would refuse it on the machine: write it like {example}"))
-                }
+                ensure!(fits, "Docker would refuse it on the machine: write it like {example}");
+                Ok(text.to_owned())
             })
         }
         Refused(true, _) => flag,

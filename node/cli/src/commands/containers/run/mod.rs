@@ -238,12 +238,9 @@ impl Run {
     }
 }
 
-fn absolute_path(text: &str) -> Result<String, &'static str> {
-    if text.starts_with('/') {
-        Ok(text.to_owned())
-    } else {
-        Err("expected an absolute path, for example /app")
-    }
+fn absolute_path(text: &str) -> anyhow::Result<String> {
+    ensure!(text.starts_with('/'), "expected an absolute path, for example /app");
+    Ok(text.to_owned())
 }
 
 #[cfg(test)]
@@ -252,15 +249,15 @@ mod tests {
 
     use super::{super::bundle::tests::project, *};
 
-    fn arguments(line: &str) -> Result<String, String> {
+    fn arguments(line: &str) -> anyhow::Result<String> {
         let (dir, mut bundle) =
             project(&[("app/site/a", ""), ("vars", "\u{feff}# no\r\n A=1 \r\n\r\nUNSET_HERE\r\n")]);
         let line = line.replace("VARS", &dir.path().join("vars").display().to_string());
         let command = Run::augment_args(clap::Command::new("run").no_binary_name(true));
-        let matches = command.try_get_matches_from(line.split(' ')).map_err(|error| error.to_string())?;
+        let matches = command.try_get_matches_from(line.split(' '))?;
         let run = Run::from_arg_matches(&matches).unwrap();
-        let (all, needs, _) = run.container("web", &mut bundle).map_err(|error| error.to_string())?;
-        run.market.new_machine(&needs).map_err(|error| error.to_string())?;
+        let (all, needs, _) = run.container("web", &mut bundle)?;
+        run.market.new_machine(&needs)?;
         Ok(all.join("|"))
     }
 
@@ -306,14 +303,14 @@ mod tests {
             ),
             ("--mount type=tmpfs,target=/t,tmpfs-size=1m", "--tmpfs=/t:size=1m"),
         ] {
-            assert_eq!(arguments(&format!("{line} img")), Ok(format!("{expected}|--|img")));
+            assert_eq!(arguments(&format!("{line} img")).unwrap(), format!("{expected}|--|img"));
         }
     }
 
     #[test]
     fn mounts_that_docker_takes_are_passed_on() {
         for mount in ["/cache", "my_data.1:/d:rw,nocopy", "/var/run/docker.sock:/s:ro,z,rslave"] {
-            assert_eq!(arguments(&format!("-v {mount} img")), Ok(format!("--volume={mount}|--|img")));
+            assert_eq!(arguments(&format!("-v {mount} img")).unwrap(), format!("--volume={mount}|--|img"));
         }
     }
 
@@ -349,7 +346,7 @@ mod tests {
             ("-v data:/d --mount target=/d/ img", "twice"),
             ("-p 7000-7040/udp img", "web, which has 7000-7040/udp"),
         ] {
-            assert!(arguments(line).unwrap_err().contains(remedy), "{line}");
+            assert!(arguments(line).unwrap_err().to_string().contains(remedy), "{line}");
         }
     }
 }

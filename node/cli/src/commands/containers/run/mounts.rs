@@ -6,7 +6,10 @@ use anyhow::{bail, ensure};
 use serde_json::{Value, json};
 use sublet_infra::volume::check_name;
 
-use crate::commands::containers::{bundle::Bundle, model_text::literal};
+use crate::{
+    commands::containers::{bundle::Bundle, model_text::literal},
+    output::lower_case,
+};
 
 /// Docker takes one option of each group for a mount.
 const MOUNT_OPTIONS: [&[&str]; 3] = [&["ro", "rw"], &["z", "Z"], &["consistent", "cached", "delegated"]];
@@ -103,11 +106,7 @@ impl Mount {
 
     /// As in a Compose model.
     pub(super) fn model(&self) -> Value {
-        let kind = match self.kind {
-            Kind::Bind => "bind",
-            Kind::Volume => "volume",
-            Kind::Tmpfs => "tmpfs",
-        };
+        let kind = lower_case(self.kind);
         let source = (!self.source.is_empty()).then(|| literal(&self.source));
         let is_read_only = self.options.iter().any(|option| option == "ro");
         json!({ "type": kind, "source": source, "target": literal(&self.target), "read_only": is_read_only })
