@@ -81,7 +81,7 @@ fuzz-corpus:
 .PHONY: sim-long
 sim-long: ## An hour of random markets in the simulator, optimised
 	$(BUILD) --bin sublet-sim \
-	  $(foreach crate,daemon engine runtime api p2p infra contracts,--config profile.dev.package.sublet-$(crate).opt-level=1)
+	  $(foreach crate,daemon engine core buyer provider fleet mobility network payments trust volumes workloads runtime api p2p infra contracts,--config profile.dev.package.sublet-$(crate).opt-level=1)
 	@cp --remove-destination $(BIN)/sublet-sim $(BIN)/sim-long && scripts/sim $(BIN)/sim-long $(or $(WITH),--time 3600)
 
 # The benchmarks with real nodes. The others run in an optimised build.

@@ -19,7 +19,7 @@ use sublet_daemon::{
     metrics::Metrics,
     node::connect_chain,
 };
-use sublet_engine::services::routes::{Routes, Site};
+use sublet_network::routes::{Routes, Site};
 use sublet_store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;

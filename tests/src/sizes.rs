@@ -11,11 +11,9 @@ use anyhow::{Context as _, ensure};
 use serde::Serialize;
 use sublet_adapter::{Adapter as _, Owner};
 use sublet_adapter_hypervisor::{Hypervisor, HypervisorConfig, Network};
-use sublet_engine::{
-    buyer::{Tried, try_unit},
-    provider::{TRIAL_PORT, trial_of},
-};
+use sublet_buyer::{Tried, try_unit};
 use sublet_market::Resources;
+use sublet_provider::{TRIAL_PORT, trial_of};
 use tokio::time::sleep;
 
 use crate::{images, load::Counters, story::say, sublet_binary};

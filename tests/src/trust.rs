@@ -103,7 +103,7 @@ impl Liars {
             net.fund(wallet.address(), VALIDATOR_FUNDS).await?;
             keys.push(OrderKey::from_bytes(&wallet.to_bytes().0)?);
             let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await?;
-            let (_, _, coins) = chain.validator(Second, chain.address()).await?;
+            let (_, _, coins) = chain.validators().validator(Second, chain.address()).await?;
             // They never reveal.
             for call in [TrustCall::ApproveStake { coins }, TrustCall::JoinWith { commitment: B256::ZERO }] {
                 chain.execute(Second.call(call)).await?;
@@ -164,7 +164,8 @@ impl Liars {
     /// Tries to have their own word credited, and gives the reason why not.
     async fn try_credit(&self, lease: B256, terms: &SlaTerms) -> anyhow::Result<String> {
         let slot = self.slot(terms).await?;
-        let committees = self.chain.committees(Second, slot / EPOCH).await?.context("the epoch has begun")?;
+        let committees =
+            self.chain.validators().committees(Second, slot / EPOCH).await?.context("the epoch has begun")?;
         let mut votes = Vec::new();
         for (seat, validator) in (0..=u8::MAX).zip(&committees.row) {
             if let Some(key) = self.keys.iter().find(|key| key.address() == *validator) {
@@ -195,7 +196,7 @@ impl Trust {
         let liars = Liars::join(net, peers).await?;
         for address in honest.iter().copied() {
             until("a node with [validator] does not join", LIMIT, async || {
-                Ok(net.bank.validator(Second, address).await?.0.then_some(()))
+                Ok(net.bank.validators().validator(Second, address).await?.0.then_some(()))
             })
             .await?;
         }
@@ -258,7 +259,7 @@ impl Trust {
             liars.p2p.attest(&signed).await?;
         }
         until("who says both keeps its stake", LIMIT, async || {
-            let (is_seated, free_at, _) = liars.chain.validator(Second, liar.address()).await?;
+            let (is_seated, free_at, _) = liars.chain.validators().validator(Second, liar.address()).await?;
             Ok((!is_seated && free_at == 0).then_some(()))
         })
         .await?;
@@ -274,7 +275,7 @@ impl Trust {
         let earned = until("nobody is paid for looking", LIMIT, async || {
             let mut least = u128::MAX;
             for validator in &self.honest {
-                least = least.min(net.bank.funds_of(Second, *validator).await?.amount);
+                least = least.min(net.bank.uptime().funds_of(Second, *validator).await?.amount);
             }
             Ok((least > 0).then_some(least))
         })
@@ -304,8 +305,8 @@ impl Tale for Trust {
         let rented: Value = json(buyer.binary(), buyer.home().path(), &rent).await?;
         let lease = rented["id"].as_str().context("a bid without an id")?.parse()?;
         until("nobody asks validators to look, or pays them", LIMIT, async || {
-            let funds = net.bank.funds_of(Second, buyer.address()?).await?;
-            Ok((net.bank.counts_from(Second, lease).await? > 0 && funds.amount > 0).then_some(()))
+            let funds = net.bank.uptime().funds_of(Second, buyer.address()?).await?;
+            Ok((net.bank.uptime().counts_from(Second, lease).await? > 0 && funds.amount > 0).then_some(()))
         })
         .await?;
         for _ in 0..2 {

@@ -6,6 +6,7 @@ the workspace counts as its own. Items made by macros, trait bounds of `impl` bl
 
 import re
 import tomllib
+from dataclasses import replace
 from pathlib import Path
 
 from .facts import REQUIRED, Surface, fact
@@ -69,7 +70,26 @@ def library(source: Path, crate: str) -> Surface:
             for path, names in re.findall(r"(?m)^pub use crate::([\w:]+)::(\w+|{[^}]*});", text):
                 home = "::".join((crate, *public_part(tuple(path.split("::")), files)))
                 surface |= re_exported(surface, home, re.findall(r"\w+", names), "::".join((crate, *module)))
+    for module, text in files.items():
+        if public_part(module, files) == module:
+            for name, alias in re.findall(r"(?m)^pub use self::([A-Z]\w*) as (\w+);", text):
+                surface = with_type_alias(surface, name, alias)
+    for name, alias in re.findall(r"(?m)^pub use (\w+) as (\w+);", files[()]):
+        surface |= module_alias(surface, crate, name, alias)
     return surface
+
+
+def with_type_alias(surface: Surface, name: str, alias: str) -> Surface:
+    """The surface with a renamed type under both its names. Signatures use the alias, as the releases wrote them."""
+    word = re.compile(rf"\b{name}\b")
+    renamed = {item: replace(value, type=word.sub(alias, value.type)) for item, value in surface.items()}
+    return renamed | {word.sub(alias, item): value for item, value in renamed.items()}
+
+
+def module_alias(surface: Surface, crate: str, name: str, alias: str) -> Surface:
+    """The facts about a public module at the root of a crate, as facts about its alias."""
+    module = re.compile(rf"^({re.escape(crate)}(?:::| )){name}(?= |::|$)")
+    return {module.sub(rf"\g<1>{alias}", item): value for item, value in surface.items() if module.match(item)}
 
 
 def workspace_crates(source: Path) -> dict[str, str]:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from . import commands, crates, documents, mcp, openapi, python_package
-from .facts import Surface, breaks, dumps, loads, unexcused
+from .facts import Surface, breaks, dumps, fact, loads, unexcused
 from .samples import metrics, shape
 
 HELP = """Post a bid
@@ -169,6 +169,17 @@ class Comparison(unittest.TestCase):
         self.assertIn(
             "c::m Phase: is gone", found(released, moved | crates.re_exported(moved, "c::new", ["Bid"], "c::m"))
         )
+
+    def test_a_renamed_rust_item_keeps_its_name_through_an_alias(self) -> None:
+        released = {"c m": fact("module")} | crates.parse("c", "m", RUST, {"Bid"})
+        for text, expected in [
+            (RUST, []),
+            (RUST.replace("rate: u64", "rate: u32"), ["c::m Bid rate: was u64, is u32"]),
+        ]:
+            renamed = {"c new": fact("module")} | crates.parse("c", "new", text.replace("Bid", "Order"), {"Order"})
+            self.assertIn("c m: is gone", found(released, renamed))
+            aliased = crates.with_type_alias(renamed, "Order", "Bid")
+            self.assertEqual(found(released, aliased | crates.module_alias(aliased, "c", "new", "m")), expected)
 
     def test_a_rust_item_may_move_to_another_crate_of_the_workspace(self) -> None:
         def surface(library: str, settings: str) -> Surface:

@@ -9,7 +9,7 @@ use crate::seeds::{market::domain, p2p::met};
 /// The first check of gossip: the signer of what is valid is its maker or the operator that it names, and the
 /// same bytes are judged once.
 pub(crate) fn gossip(bytes: &[u8]) -> bool {
-    let Ok((signer, digest)) = fuzzing::gossip(domain(), bytes) else { return false };
+    let Some((signer, digest)) = fuzzing::gossip(domain(), bytes) else { return false };
     let message =
         codec::decode_order(bytes).unwrap_or_else(|error| panic!("valid and not to be read: {error}"));
     assert!(message.check().is_ok());
@@ -27,27 +27,25 @@ pub(crate) fn sale(bytes: &[u8]) -> bool {
 
 /// The first byte says which way and how many bytes come at a time; the rest is the wire.
 pub(crate) fn trade_frame(bytes: &[u8]) -> bool {
-    frame(bytes, fuzzing::trade_request, fuzzing::trade_response)
+    frame(bytes, fuzzing::TRADE)
 }
 
 /// The same for the sync.
 pub(crate) fn sync_frame(bytes: &[u8]) -> bool {
-    frame(bytes, fuzzing::sync_request, fuzzing::sync_response)
+    frame(bytes, fuzzing::SYNC)
 }
 
 /// The same for credentials by their hashes.
 pub(crate) fn credential_frame(bytes: &[u8]) -> bool {
-    frame(bytes, fuzzing::credential_request, fuzzing::credential_response)
+    frame(bytes, fuzzing::CREDENTIALS)
 }
 
 /// The same for what validators have said.
 pub(crate) fn attestation_frame(bytes: &[u8]) -> bool {
-    frame(bytes, fuzzing::attestation_request, fuzzing::attestation_response)
+    frame(bytes, fuzzing::ATTESTATIONS)
 }
 
-type Reader = fn(&[u8], usize) -> std::io::Result<Vec<u8>>;
-
-fn frame(bytes: &[u8], request: Reader, response: Reader) -> bool {
+fn frame(bytes: &[u8], [request, response]: [fuzzing::Reader; 2]) -> bool {
     let Some((&control, wire)) = bytes.split_first() else { return false };
     let step = usize::from(control >> 1) * 64 + 1;
     let reader = if control & 1 == 0 { request } else { response };
@@ -76,7 +74,7 @@ pub(crate) fn sync_answer(bytes: &[u8]) -> bool {
 /// Answers of set reconciliation, each after its length (2 bytes, big-endian): a peer cannot promise more
 /// digests than it has named.
 pub(crate) fn sync_session(bytes: &[u8]) -> bool {
-    let Ok((needed, questions)) = fuzzing::converse(pieces(bytes)) else { return false };
+    let Some((needed, questions)) = fuzzing::converse(pieces(bytes)) else { return false };
     assert!(needed * 32 <= bytes.len(), "{needed} digests in {} bytes", bytes.len());
     assert!(questions <= 256, "{questions} questions");
     true

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sublet_market::given::parse_port;
+use sublet_market::bounds::parse_port;
 
 use super::{
     fields::{Fields, each},

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sublet_market::{
-    given,
+    bounds,
     pricing::{DollarRate, Price},
 };
 
@@ -98,7 +98,7 @@ fn check_type(kind: &Node) -> Result<(), DocumentError> {
 
 fn read_lease(values: &Values<'_>, node: &Node) -> Result<u32, DocumentError> {
     let seconds = values.duration(node)?;
-    given::LEASE.check(seconds).map_err(|error| node.error(error.to_string()))?;
+    bounds::LEASE.check(seconds).map_err(|error| node.error(error.to_string()))?;
     Ok(seconds)
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sublet_market::{
     Resources, Traits,
-    given::parse_port,
+    bounds::parse_port,
     limits::{MAX_PORTS, MAX_SSH_KEYS, MAX_VARIABLES, SSH_PORT},
     login_keys,
     manifest::{check_environment, check_image, image_id},

@@ -32,12 +32,12 @@ impl Sdk for LinkedSdk {
 
     #[cfg(feature = "aws")]
     async fn alarm_value(&self, access: &Access, alarm: &str) -> Result<Option<f64>, SdkError> {
-        sublet_cloud_aws::alarm_value(access, alarm).await.map_err(|error| SdkError::Failed(error.into()))
+        sublet_cloud_aws::alarm_value(access, alarm).await
     }
 
     #[cfg(feature = "aws")]
     fn spot_notices(&self, url: Option<&str>) -> Result<Box<dyn SpotNotices>, SdkError> {
-        Ok(Box::new(OwnInstance::new(url).map_err(SdkError::Failed)?))
+        Ok(Box::new(OwnInstance::new(url)?))
     }
 
     #[cfg(feature = "kms")]

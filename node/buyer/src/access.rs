@@ -153,7 +153,7 @@ impl Buyer {
         self.machines.note_poll(id, known(purchase, trouble.as_ref(), now, booted_by), trouble);
         if !well && purchase.trouble.is_none() {
             // Its provider may have ended the lease.
-            self.core.chain.take_hint();
+            self.core.chain.tempo().take_hint();
         }
         let remade = text.as_ref().is_some_and(|text| text.contains(REMADE));
         if remade {

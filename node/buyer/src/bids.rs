@@ -248,7 +248,7 @@ impl Bids {
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
     pub async fn post_bid(&self, new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
-        self.core.chain.wake().await;
+        self.core.chain.tempo().wake().await;
         let mut new = self.completed(new).await?;
         self.funding.limit_inherited_budget(&mut new).await?;
         let _lock = self.core.ledger.lock().await;

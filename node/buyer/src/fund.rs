@@ -317,7 +317,7 @@ impl Funding {
                 self.purchases.update(id, |p| p.trouble = None)?;
             }
             Err(error @ ChainError::NotSentFor { may_come: true, .. }) => {
-                let gas = self.core.chain.gas_balance().await.unwrap_or_default();
+                let gas = self.core.chain.gas().balance().await.unwrap_or_default();
                 let signed = SignedTopUp { funded_until: lease.funded_until, secs, gas };
                 self.purchases.update(id, |p| p.unsent_top_up = Some(signed))?;
                 return Err(error.into());
@@ -368,7 +368,7 @@ impl Funding {
         let _sending = self.topping_up.enter(id);
         let sent = self.core.relay_by_provider(&Call::TopUp { id, secs: signed.secs }, id, Some(lease)).await;
         // A wallet that has been given gas sends its next top-up itself.
-        if sent.is_ok() || self.core.chain.gas_balance().await? > signed.gas {
+        if sent.is_ok() || self.core.chain.gas().balance().await? > signed.gas {
             self.purchases.update(id, |purchase| purchase.unsent_top_up = None)?;
         }
         sent?;

@@ -235,7 +235,7 @@ impl Buyer {
             let is_lost = self.machines.verdict(purchase, Duration::ZERO).is_some();
             sublet_core::attention::for_purchase(purchase, lease.as_ref(), is_lost, self.core.now())
         }) {
-            self.core.chain.follow_closely();
+            self.core.chain.tempo().follow_closely();
         }
         self.funding.warn_of_ends(&open);
         self.warn_of_machines();

@@ -1,14 +1,14 @@
 //! Data formats and pure functions that the command line shares with the node. None of them opens a home or a connection.
 
+pub(crate) use sublet_buyer::{
+    quoter::{far_above_market, median, why_unacceptable},
+    units,
+};
 pub(crate) use sublet_chain::{Grant, bond_to_buyer};
+pub(crate) use sublet_core::transfer;
 pub(crate) use sublet_daemon::{
     conditions::condition,
     text::{choices, delivered, describe, is_storage, time},
-};
-pub(crate) use sublet_engine::{
-    buyer::units,
-    quoter::{far_above_market, median, why_unacceptable},
-    transfer,
 };
 pub(crate) use sublet_keys::sealed;
 pub(crate) use sublet_p2p::node_key;

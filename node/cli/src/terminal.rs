@@ -18,7 +18,6 @@ use tokio::{
 const END: u8 = 0x1d;
 /// Once there is nothing more to say, the other side is heard until it is silent for so long.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-const BUFFER_BYTES: usize = 4096;
 /// How much of stdin is read at a time, and how many such chunks may wait.
 const CHUNK_BYTES: usize = 64 * 1_024;
 const CHUNKS: usize = 4;
@@ -28,7 +27,7 @@ pub(crate) async fn connect(other: impl AsyncRead + AsyncWrite) -> io::Result<()
     let _raw = Raw::enter();
     let (mut from, mut to) = tokio::io::split(other);
     let (mut keys, mut stdout) = (Some(stdin()), tokio::io::stdout());
-    let mut heard = [0; BUFFER_BYTES];
+    let mut heard = vec![0; CHUNK_BYTES];
     loop {
         let patience = if keys.is_some() { Duration::MAX } else { LAST_WORDS };
         let next = async {

@@ -17,7 +17,7 @@ use sublet_base::{login_keys, phase::OnFailure, text_file};
 use sublet_market::{
     Given, Resources, Token, TraitError, Traits,
     amount::{format_mib, parse_amount, parse_mib},
-    given,
+    bounds,
     limits::SSH_PORT,
     manifest::check_image,
     sla::{Percent, SlaTerms},
@@ -47,12 +47,12 @@ pub(crate) fn some_amount(text: &str) -> anyhow::Result<u128> {
 
 /// How long a lease may be: the contract's bounds.
 pub(crate) fn lease_duration(text: &str) -> anyhow::Result<u32> {
-    duration_within(text, given::LEASE)
+    duration_within(text, bounds::LEASE)
 }
 
 /// More time for a lease.
 pub(crate) fn top_up(text: &str) -> anyhow::Result<u32> {
-    duration_within(text, given::TOP_UP)
+    duration_within(text, bounds::TOP_UP)
 }
 
 /// The minimum bond of a bid.
@@ -87,26 +87,26 @@ pub(crate) fn min_bond(text: &str) -> anyhow::Result<MinBond> {
 
 /// A bond in time of the rate: the contract's bound.
 pub(crate) fn bond(text: &str) -> anyhow::Result<u32> {
-    duration_within(text, given::BOND)
+    duration_within(text, bounds::BOND)
 }
 
 /// From settlement to the running machine: the contract's bound.
 pub(crate) fn activate_within(text: &str) -> anyhow::Result<u32> {
-    duration_within(text, given::ACTIVATION)
+    duration_within(text, bounds::ACTIVATION)
 }
 
 /// How long a bid may stand: peers ignore longer ones.
 pub(crate) fn bid_life(text: &str) -> anyhow::Result<u32> {
-    duration_within(text, given::BID_LIFE)
+    duration_within(text, bounds::BID_LIFE)
 }
 
 /// How many units.
 pub(crate) fn units(text: &str) -> anyhow::Result<u32> {
-    count_within(text, given::UNITS)
+    count_within(text, bounds::UNITS)
 }
 
 fn vcpus(text: &str) -> anyhow::Result<u32> {
-    count_within(text, given::VCPUS)
+    count_within(text, bounds::VCPUS)
 }
 
 /// One `key=value` fact.
@@ -140,7 +140,7 @@ pub(crate) struct OpenPort {
 
 /// A TCP port, `80`, or a UDP port, `53/udp`.
 pub(crate) fn port(text: &str) -> anyhow::Result<OpenPort> {
-    given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp }).map_err(anyhow::Error::msg)
+    bounds::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp }).map_err(anyhow::Error::msg)
 }
 
 /// The ports in `udp/PORTS` or `PORTS/udp`.
@@ -232,7 +232,7 @@ pub(crate) fn peer_address(text: &str) -> anyhow::Result<String> {
 
 /// Memory in MiB: `512MiB`.
 pub(crate) fn memory(text: &str) -> anyhow::Result<u32> {
-    within(parse_mib(text)?, given::MEMORY)
+    within(parse_mib(text)?, bounds::MEMORY)
 }
 
 /// A lease, bid or credential by its id or the first digits of it, or by the name of the machine. What is meant is found later.

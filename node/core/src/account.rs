@@ -85,7 +85,7 @@ impl Account {
 
     /// The secret of the hash chain for this key's `stake`-th stake as a validator.
     pub async fn beacon_secret(&self, stake: u64) -> Result<B256, ChainError> {
-        self.chain.beacon_secret(&self.wallet, stake).await
+        self.chain.validators().beacon_secret(&self.wallet, stake).await
     }
 
     /// Whether the key has anything to pay gas with, or needs nothing.
@@ -93,7 +93,7 @@ impl Account {
     /// # Errors
     /// The chain does not answer.
     pub async fn has_gas(&self) -> Result<bool, ChainError> {
-        Ok(self.chain.gas_balance().await? > 0 || self.chain.is_gas_free().await?)
+        Ok(self.chain.gas().balance().await? > 0 || self.chain.gas().is_free().await?)
     }
 
     /// Fails when the wallet has no native currency: without gas a promise could not be kept.
@@ -180,7 +180,7 @@ impl Account {
     /// `None` for a token without permits.
     async fn permitted_deposit(&self, amount: u128) -> Result<Option<Call>, ChainError> {
         let deadline = self.chain.now().saturating_add(PERMIT_LIFE.as_secs());
-        let Some(digest) = self.chain.permit_digest(amount, deadline).await? else { return Ok(None) };
+        let Some(digest) = self.chain.token().permit_digest(amount, deadline).await? else { return Ok(None) };
         let signature = self.sign_digest(digest).await?;
         Ok(Some(Call::DepositWithPermit { amount, deadline, signature }))
     }
@@ -212,7 +212,7 @@ impl Account {
         {
             return Err(WalletError::NotAWallet { to }.into());
         }
-        if self.chain.voucher(to).await?.is_some() {
+        if self.chain.payments().voucher(to).await?.is_some() {
             return Err(WalletError::ToVoucher { to }.into());
         }
         let there = self.chain.balances(self.maker).await?.wallet;
@@ -282,7 +282,8 @@ impl Account {
         if self.operator().is_none() {
             return Ok(None);
         }
-        let read = async || Ok::<_, ChainError>(self.chain.voucher(self.maker).await?.map(|it| it.terms));
+        let read =
+            async || Ok::<_, ChainError>(self.chain.payments().voucher(self.maker).await?.map(|it| it.terms));
         Ok(self.voucher.get_or_try_init(read).await?.as_ref())
     }
 
@@ -328,7 +329,7 @@ impl Account {
         account: Address,
         signer: Address,
     ) -> Result<Option<VoucherState>, ChainError> {
-        if signer == account { Ok(None) } else { self.chain.voucher(account).await }
+        if signer == account { Ok(None) } else { self.chain.payments().voucher(account).await }
     }
 
     /// The voucher that this node spends, as it is now.
@@ -337,7 +338,7 @@ impl Account {
     /// The chain does not answer.
     pub async fn held_voucher(&self) -> Result<Option<VoucherState>, ChainError> {
         match self.voucher_terms().await? {
-            Some(_) => self.chain.voucher(self.maker).await,
+            Some(_) => self.chain.payments().voucher(self.maker).await,
             None => Ok(None),
         }
     }
@@ -380,7 +381,7 @@ mod tests {
             deposited.unwrap();
         }
         assert_eq!(one.chain.maker(key.address()).await.unwrap().free, 15);
-        assert_eq!(one.chain.allowance(key.address()).await.unwrap(), 0);
+        assert_eq!(one.chain.token().allowance(key.address()).await.unwrap(), 0);
 
         // On the same chain: nothing is sent for someone else past the gate.
         let promise = crate::samples::promise(sublet_base::phase::ProviderPhase::Held);

@@ -128,7 +128,8 @@ fn note_sight(core: &Core, timestamp: u64) {
 
 fn only_buys_at_rest(core: &Core) -> bool {
     let is_bought = |lease: &ChainLease| lease.view.provider != core.account.maker();
-    core.chain.is_resting() && core.store.all::<ChainLease>().is_ok_and(|all| all.iter().all(is_bought))
+    core.chain.tempo().is_resting()
+        && core.store.all::<ChainLease>().is_ok_and(|all| all.iter().all(is_bought))
 }
 
 /// Reads every open lease: of several endpoints behind one address, one that was behind may have left out an event.

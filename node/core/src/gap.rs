@@ -32,7 +32,7 @@ pub(crate) async fn bridge(core: &Core, from: u64, to: u64) -> Result<(), Engine
     );
     let remedy =
         "set chain.rpc_url to an endpoint that keeps logs for longer than the node is ever off".to_owned();
-    Ok(store.raise(&Incident {
+    Ok(store.incidents().raise(&Incident {
         kind: EVENTS_MISSED.into(),
         subject: from.to_string(),
         at: core.now(),

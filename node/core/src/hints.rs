@@ -50,6 +50,6 @@ fn receiver(core: &Core, event: &MarketEvent) -> Option<(B256, B256)> {
 pub fn take(core: &Core, node: B256, lease: B256) {
     let lease = core.store.get::<ChainLease>(lease.as_slice()).ok().flatten();
     if lease.is_some_and(|lease| [lease.buyer_node(), lease.provider_node()].contains(&Some(node))) {
-        core.chain.take_hint();
+        core.chain.tempo().take_hint();
     }
 }

@@ -45,7 +45,7 @@ pub const EVENTS_MISSED: &str = "events_missed";
 impl Core {
     /// Records an incident of a lease, once.
     pub fn raise(&self, kind: &str, lease: B256, what: String, remedy: String) -> Result<(), StoreError> {
-        self.store.raise(&self.incident(kind, lease, what, remedy))
+        self.store.incidents().raise(&self.incident(kind, lease, what, remedy))
     }
 
     /// Records an incident that a lease can have again, in the place of an earlier one, acknowledged or not.

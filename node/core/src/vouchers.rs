@@ -25,7 +25,7 @@ pub async fn check_role(
 ) -> Result<(), NoRole> {
     check_voucher(chain, node, voucher).await?;
     let account = voucher.account;
-    if !chain.roles_of(lease, account).await?.has(role) {
+    if !chain.access().roles_of(lease, account).await?.has(role) {
         return Err(NoRole::NotGranted(format!("{account} does not have the role {role} on this lease")));
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! CloudWatch, for groups of deployments that scale by an alarm's numbers.
 
 use sublet_aws_settings::Sdk;
-use sublet_engine::services::deployments::Alarms;
+use sublet_workloads::deployments::Alarms;
 
 use crate::config::CloudWatchConfig;
 
@@ -12,7 +12,11 @@ pub(crate) struct CloudWatch {
 
 #[async_trait::async_trait]
 impl Alarms for CloudWatch {
-    async fn value(&self, region: &str, alarm: &str) -> Result<Option<f64>, String> {
-        self.sdk.alarm_value(&self.config.access(region), alarm).await.map_err(|error| error.to_string())
+    async fn value(
+        &self,
+        region: &str,
+        alarm: &str,
+    ) -> Result<Option<f64>, Box<dyn std::error::Error + Send + Sync>> {
+        Ok(self.sdk.alarm_value(&self.config.access(region), alarm).await?)
     }
 }

@@ -28,8 +28,8 @@ const MOST_EXPLAINED: usize = 8;
 /// All applications of a network, the oldest first.
 pub async fn all(chain: &Chain) -> Result<Vec<ApplicationInfo>, ChainError> {
     let mut all = Vec::new();
-    for address in chain.applications().await? {
-        let application = chain.application(address).await?;
+    for address in chain.infra().applications().await? {
+        let application = chain.infra().application(address).await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
         let name = application.ask(Contract::nameCall {}).await?;
         all.push(ApplicationInfo { name, application: address, version: epoch.version, epoch: epoch.number });

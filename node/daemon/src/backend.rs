@@ -7,7 +7,7 @@ use sublet_adapter::{AdapterError, Owner, backend::Backend};
 use sublet_adapter_hypervisor::Hypervisor;
 use sublet_adapter_incus::Incus;
 use sublet_aws_settings::Sdk;
-use sublet_engine::services::storage::NoMachines;
+use sublet_volumes::storage::NoMachines;
 
 use crate::config::{Config, ProviderConfig};
 

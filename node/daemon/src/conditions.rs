@@ -10,20 +10,18 @@ use sublet_api::{
     payments::notice_text,
     types::{Amount, Condition, Severity},
 };
-use sublet_engine::{
-    EngineError,
-    buyer::{Shortfall, fund::ending_in},
-    provider::TRIAL_BOOT,
-    services::{
-        deployments::{MachineState, Status},
-        functions::FunctionStatus,
-        jobs::JobStatus,
-        volumes::{VolumePhase, VolumeStatus},
-    },
-};
+use sublet_buyer::{Shortfall, fund::ending_in};
+use sublet_core::EngineError;
 use sublet_market::{LeaseState, REMADE, amount::format_duration};
+use sublet_provider::TRIAL_BOOT;
 use sublet_store::{
     ChainLease, Incident, JobHalt, Promise, PublicAddress, Purchase, Store, StoreError, Workload,
+};
+use sublet_volumes::volumes::{VolumePhase, VolumeStatus};
+use sublet_workloads::{
+    deployments::{MachineState, Status},
+    functions::FunctionStatus,
+    jobs::JobStatus,
 };
 
 use crate::{http::leases::Records, notices, state::ApiState, text::time};
@@ -106,7 +104,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         );
     }
     all.extend(relaying::of_losses(&state.core.chain.relay_losses()?, state.core.now()));
-    all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
+    all.extend(state.buyer.funding.shortfalls()?.into_iter().map(of_shortfall));
     if let Some(provider) = &state.provider {
         all.extend(selling::of_provider(provider)?);
     }
@@ -118,12 +116,12 @@ fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
     let chain = &state.core.chain;
     let down = state.core.stall().filter(|_| chain.silence().as_secs() >= CHAIN_DOWN_AFTER);
     let down = down.map(|stall| condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
-    let behind = chain.blocks_behind().map(|blocks| {
+    let behind = chain.tempo().blocks_behind().map(|blocks| {
         let effect = if state.provider.is_some() { "declines bids" } else { "sees its leases late" };
         format!("the node is {blocks} block(s) behind the chain, and {effect} until it has read them")
     });
     let behind = warning("catching_up", behind, "wait, or check the endpoint: sublet doctor");
-    let cut = chain.cut_history().map(|since| {
+    let cut = chain.history().cut_history().map(|since| {
         let what = format!("a list of grants, members or proposals reaches back to block {since} only");
         condition(
             Severity::Note,
@@ -133,7 +131,7 @@ fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
         )
     });
     // No fee gets a transaction into a chain that stands still.
-    let capped = chain.held_back().filter(|_| down.is_none()).as_ref().map(fees::of_held_back);
+    let capped = chain.gas().held_back().filter(|_| down.is_none()).as_ref().map(fees::of_held_back);
     [down, behind, cut, capped].into_iter().flatten()
 }
 
@@ -254,7 +252,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             let start = format!("start {called}");
             add(Severity::Warning, "machine_stopped", "the machine is stopped, and billed", &start);
         }
-        if records.services.is_some_and(|services| services.buyer.is_migrating(id)) {
+        if records.services.is_some_and(|services| services.buyer.machines.is_away(id)) {
             add(Severity::Warning, "machine_migrating", "it is down until its migration ends", "bid list");
         }
         if purchase.isolated {

@@ -1,12 +1,12 @@
 //! What confidential machines need of the node's host: its images, the processor vendor's certificates, and workers' artifacts.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use sublet_adapter_hypervisor::{HypervisorSection, fetch_artifact};
 use sublet_attestation::Images;
-use sublet_engine::services::confidential::{ConfidentialSettings, Outside};
 use sublet_market::manifest::is_own;
+use sublet_trust::confidential::{ConfidentialSettings, Outside};
 
 use crate::{
     backend::{DEVELOPMENT_CHAIN_ID, default_images},
@@ -59,29 +59,33 @@ pub(crate) fn outside(config: &Config) -> Arc<dyn Outside> {
 
 #[async_trait]
 impl Outside for Host {
-    async fn measure(&self, image: &str) -> Result<Images, String> {
+    async fn measure(&self, image: &str) -> io::Result<Images> {
         let dir = self.images_dir.join(image);
         if is_own(image) || !dir.is_dir() {
-            return Err(format!(
+            return Err(io::Error::other(format!(
                 "{} has no such image, and no provider's word can replace it: run `sublet image build {image}`, or set \
                  confidential.images_dir",
                 self.images_dir.display()
-            ));
+            )));
         }
         let measured = tokio::task::spawn_blocking(move || sublet_adapter_hypervisor::measure(&dir)).await;
-        measured.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+        measured.map_err(io::Error::other)?.map_err(io::Error::other)
     }
 
-    async fn download(&self, url: &str, max_bytes: u64) -> Result<tokio::fs::File, String> {
-        let file = fetch_artifact(self.hypervisor.as_ref().ok_or("this host runs no QEMU")?, url, max_bytes);
+    async fn download(&self, url: &str, max_bytes: u64) -> io::Result<tokio::fs::File> {
+        let host = self.hypervisor.as_ref().ok_or_else(|| io::Error::other("this host runs no QEMU"))?;
+        let file = fetch_artifact(host, url, max_bytes);
         tokio::time::timeout(DOWNLOAD_LIMIT, file)
             .await
-            .map_err(|_| "its download takes more than an hour")?
+            .map_err(|_| io::Error::other("its download takes more than an hour"))?
+            .map_err(io::Error::other)
     }
 
-    async fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
+    async fn fetch(&self, path: &str) -> io::Result<Vec<u8>> {
         let url = format!("{}{path}", self.key_service);
-        let failed = |error: reqwest::Error| format!("{}: {}", self.key_service, error.without_url());
+        let failed = |error: reqwest::Error| {
+            io::Error::other(format!("{}: {}", self.key_service, error.without_url()))
+        };
         let client =
             reqwest::Client::builder().timeout(FETCH_LIMIT).user_agent("sublet").build().map_err(failed)?;
         let mut response =
@@ -90,7 +94,10 @@ impl Outside for Host {
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             bytes.extend_from_slice(&chunk);
             if bytes.len() > MAX_FETCHED_BYTES {
-                return Err(format!("{} sent more than {MAX_FETCHED_BYTES} bytes", self.key_service));
+                return Err(io::Error::other(format!(
+                    "{} sent more than {MAX_FETCHED_BYTES} bytes",
+                    self.key_service
+                )));
             }
         }
         Ok(bytes)
@@ -124,7 +131,7 @@ mod tests {
         tokio::spawn(async { axum::serve(listener, fake_service).await });
         let host = Host { images_dir: PathBuf::new(), key_service, hypervisor: None };
         assert_eq!(host.fetch("/crl").await.unwrap(), b"list");
-        assert!(host.fetch("/flood").await.unwrap_err().contains("more than"));
-        assert!(host.fetch("/none").await.unwrap_err().contains("404"));
+        assert!(host.fetch("/flood").await.unwrap_err().to_string().contains("more than"));
+        assert!(host.fetch("/none").await.unwrap_err().to_string().contains("404"));
     }
 }

@@ -6,31 +6,26 @@ use sublet_adapter::backend::Backend;
 use sublet_backup::Restic;
 use sublet_base::home::Home;
 use sublet_chain::{self as chain, Chain, WatchConfig};
-use sublet_engine::{
-    Core, Ports,
-    counters::Counters,
-    dispatch, follower,
-    guest::SshClient,
-    services::{
-        Services,
-        applications::{Orchestrator, OrchestratorSettings, WorkerWatch},
-        confidential::{ConfidentialSettings, Outside},
-        credentials::Credentials,
-        deployments::{Alarms, Deployments},
-        functions::Functions,
-        interruptions,
-        routes::Domains,
-        storage::StorageHost,
-        uptime::{self, Validator},
-        usage::anchors,
-        workloads::Workloads,
-    },
-    stall,
-};
+use sublet_core::{Core, Ports, counters::Counters, follower, guest::SshClient, stall};
+use sublet_engine::{Services, dispatch, interruptions};
 use sublet_keys::WalletSigner;
 use sublet_market::Book;
+use sublet_network::routes::Domains;
 use sublet_p2p::{Inbound, P2p, P2pConfig, P2pError, SharedBook};
 use sublet_store::Store;
+use sublet_trust::{
+    applications::{Orchestrator, OrchestratorSettings, WorkerWatch},
+    confidential::{ConfidentialSettings, Outside},
+    credentials::Credentials,
+    uptime::{self, Validator},
+    usage::anchors,
+};
+use sublet_volumes::storage::StorageHost;
+use sublet_workloads::{
+    containers::Workloads,
+    deployments::{Alarms, Deployments},
+    functions::Functions,
+};
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -156,14 +151,7 @@ fn assemble(
         stop,
     );
     let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
-    let deployments = Deployments::new(
-        Arc::clone(&core),
-        Arc::clone(&buyer),
-        Arc::clone(&services.nets),
-        home.clone(),
-        alarms,
-        stop.clone(),
-    );
+    let deployments = Deployments::new(Arc::clone(&buyer), Arc::clone(&services.nets), alarms, stop.clone());
     let workloads = Workloads::new(
         Arc::clone(&core),
         Arc::clone(&services.buyer),

@@ -4,7 +4,7 @@ use alloy_primitives::B256;
 use sublet_adapter::AdapterError;
 use sublet_base::home::HomeError;
 use sublet_chain::ChainError;
-use sublet_engine::EngineError;
+use sublet_core::EngineError;
 use sublet_p2p::{self as p2p, P2pError};
 use sublet_store::StoreError;
 

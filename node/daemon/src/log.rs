@@ -14,6 +14,7 @@ use sublet_market::text::is_invisible;
 use tracing::{Event, Level, Metadata, Subscriber, callsite::Identifier};
 use tracing_subscriber::{
     EnvFilter, Layer,
+    filter::ParseError,
     layer::{Context, SubscriberExt as _},
     util::SubscriberInitExt as _,
 };
@@ -29,6 +30,46 @@ static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
 /// Warnings and errors of libraries since the start, written or not.
 pub(crate) fn library_warnings() -> u64 {
     WARNINGS.load(Ordering::Relaxed)
+}
+
+/// The crates that were modules of `sublet_engine` in 0.2.0, each with the services that it holds.
+const SERVICES: [(&str, &[&str]); 6] = [
+    ("mobility", &["migration", "resale"]),
+    ("network", &["addresses", "nets", "routes"]),
+    ("payments", &["gasless", "reserved", "sponsors"]),
+    ("trust", &["access", "applications", "confidential", "credentials", "uptime", "usage"]),
+    ("volumes", &["storage", "volumes"]),
+    ("workloads", &["allowances", "deployments", "functions", "jobs"]),
+];
+
+/// Reads a filter. A directive that names `sublet_engine` also applies to the crates that now hold that code.
+///
+/// # Errors
+/// A directive is not valid.
+pub fn filter(text: &str) -> Result<EnvFilter, ParseError> {
+    let aliases = text.split(',').flat_map(|directive| {
+        let (target, level) = directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len()));
+        moved_targets(target).into_iter().map(move |target| format!("sublet_{target}{level},"))
+    });
+    // Of two directives for one target the later one holds.
+    EnvFilter::try_new(aliases.collect::<String>() + text)
+}
+
+/// Where the code of a released log target is now, without the prefix `sublet_`.
+fn moved_targets(target: &str) -> Vec<String> {
+    let services = SERVICES.iter().map(|(name, _)| *name).chain(["fleet", "engine::interruptions"]);
+    match target.trim().split("::").collect::<Vec<&str>>().as_slice() {
+        ["sublet_engine"] => services.chain(["core", "buyer", "provider"]).map(str::to_owned).collect(),
+        ["sublet_engine", "services"] => services.map(str::to_owned).collect(),
+        ["sublet_engine", "services", "workloads", ..] => vec!["workloads::containers".to_owned()],
+        ["sublet_engine", "services", service, ..] => {
+            let holder = SERVICES.iter().find(|(_, held)| held.contains(service));
+            vec![format!("{}::{service}", holder.map_or("engine", |(name, _)| name))]
+        }
+        ["sublet_engine", side @ ("buyer" | "provider"), ..] => vec![(*side).to_owned()],
+        ["sublet_engine", module, ..] => vec![format!("core::{module}")],
+        _ => Vec::new(),
+    }
 }
 
 /// Starts the log.
@@ -127,6 +168,33 @@ mod tests {
 
         fn flush(&mut self) -> io::Result<()> {
             Ok(())
+        }
+    }
+
+    #[test]
+    fn a_filter_written_for_the_single_engine_crate_selects_the_same_code() {
+        for (text, expected) in [
+            ("warn,sublet_engine=debug", ["buyer", "core", "jobs"].as_slice()),
+            ("sublet_engine=debug,sublet_buyer=warn", &["core", "jobs"]),
+            ("sublet_engine::buyer::fund=debug", &["buyer"]),
+            ("sublet_engine::follower=debug", &["core"]),
+            ("sublet_engine::services", &["jobs"]),
+            ("sublet_engine::services::jobs=debug", &["jobs"]),
+            ("sublet_engine::services::volumes=debug", &[]),
+        ] {
+            let written = Lines::default();
+            let writer = written.clone();
+            let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.clone());
+            let log = tracing_subscriber::registry().with(filter(text).unwrap()).with(lines);
+            tracing::subscriber::with_default(log, || {
+                tracing::debug!(target: "sublet_buyer::fund", "buyer");
+                tracing::debug!(target: "sublet_core::follower", "core");
+                tracing::debug!(target: "sublet_workloads::jobs::renter", "jobs");
+                tracing::debug!(target: "sublet_p2p", "network");
+            });
+            let log = String::from_utf8(written.0.lock().clone()).unwrap();
+            let messages: Vec<_> = log.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+            assert_eq!(messages, expected, "{text}");
         }
     }
 

@@ -23,7 +23,7 @@ impl MarketRecords {
         if let Some((_, counted)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
             return counted.clone();
         }
-        let counted = chain.track_records(None).await.map(Arc::new).map_err(Arc::new);
+        let counted = chain.history().track_records(None).await.map(Arc::new).map_err(Arc::new);
         let leases: u32 =
             counted.iter().flat_map(|all| all.by_provider.values()).map(|record| record.leases).sum();
         *cached = Some((Instant::now() + MIN_KEPT.max(KEPT_PER_LEASE * leases), counted.clone()));

@@ -7,7 +7,7 @@ use sublet_adapter::{Owner, backend::Backend};
 use sublet_aws_settings::Sdk;
 use sublet_backup::SystemRestic;
 use sublet_base::home::Home;
-use sublet_engine::guest::Russh;
+use sublet_core::guest::Russh;
 use sublet_keys::WalletSigner;
 use sublet_p2p as p2p;
 use sublet_store::{Store, StoreError};

@@ -1,7 +1,7 @@
 //! What both parties of a lease are told while its machine is isolated, or is being taken back.
 
 use alloy_primitives::B256;
-use sublet_engine::incidents::MACHINE_INTERRUPTED;
+use sublet_core::incidents::MACHINE_INTERRUPTED;
 use sublet_store::{Incident, Purchase, Reclaimable, Store, StoreError};
 
 /// For the provider.

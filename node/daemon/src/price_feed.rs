@@ -31,12 +31,12 @@ pub async fn read(chain: &Chain, config: &PriceFeedConfig) -> PriceFeedInfo {
 
 /// The newest round, and the age in seconds that it may have. The heartbeat is measured only where it can matter.
 async fn newest(chain: &Chain, feed: Address, config: &PriceFeedConfig) -> Result<(Round, u64), ChainError> {
-    let round = chain.price_round(feed).await?;
+    let round = chain.price_feeds().price_round(feed).await?;
     if config.max_age.is_some() || chain.now().saturating_sub(round.updated_at) <= SHOWN_FOR {
         return Ok((round, config.max_age.unwrap_or_default().as_secs()));
     }
     let mut history = FeedHistory::default();
-    let round = chain.follow_price(feed, &mut history).await?;
+    let round = chain.price_feeds().follow_price(feed, &mut history).await?;
     Ok((round, history.max_age().as_secs()))
 }
 

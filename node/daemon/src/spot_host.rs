@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_aws_settings::{Sdk, SpotNotices};
-use sublet_engine::provider::Provider;
+use sublet_provider::Provider;
 use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 

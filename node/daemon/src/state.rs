@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use sublet_base::home::Home;
-use sublet_engine::{
-    Core,
-    buyer::Buyer,
-    provider::Provider,
-    services::{Services, deployments::Deployments, functions::Functions, workloads::Workloads},
-};
+use sublet_buyer::Buyer;
+use sublet_core::Core;
+use sublet_engine::Services;
+use sublet_provider::Provider;
+use sublet_workloads::{containers::Workloads, deployments::Deployments, functions::Functions};
 use tokio_util::sync::CancellationToken;
 
 use crate::{config::Config, http::error::ApiError, market_records::MarketRecords};

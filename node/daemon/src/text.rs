@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-pub use sublet_engine::quoter::describe;
+pub use sublet_buyer::quoter::describe;
 use sublet_market::{Resources, Traits, interruptible::is_interruptible};
 
 /// The machine that so many units of an offer make, and what its traits say against it.

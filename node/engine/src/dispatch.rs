@@ -24,7 +24,6 @@ use sublet_market::{
 use sublet_p2p::{
     Inbound, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder, SyncedOrders, Verdict, node_key,
 };
-use sublet_trust::uptime::judge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -77,7 +76,8 @@ async fn take_in(
             }
             Some(Inbound::Attestation(attestation)) => {
                 let (uptime, peer) = (Arc::clone(&services.uptime), key_of(&attestation.from));
-                lanes.attestations.spawn(peer, &stop, async move { judge(&uptime, *attestation).await });
+                let judge = async move { uptime.attestations.judge(*attestation).await };
+                lanes.attestations.spawn(peer, &stop, judge);
             }
             Some(Inbound::Sale(sale)) => {
                 let (board, peer) = (Arc::clone(&services.reserved.board), key_of(&sale.from));
@@ -97,7 +97,8 @@ async fn take_in(
                 // Who sells nothing leads nowhere: the stream is reset.
                 let Some(provider) = provider.clone() else { continue };
                 let InboundTunnel { node, stream } = *tunnel;
-                lanes.streams.spawn(node, &stop, async move { provider.take_stream(node, stream).await });
+                let serve = async move { provider.tunnels.take_stream(node, stream).await };
+                lanes.streams.spawn(node, &stop, serve);
             }
             Some(Inbound::Migration(migration)) => {
                 take_request(&lanes, Arc::clone(&services), *migration, &stop)
@@ -130,7 +131,7 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
                 services
                     .provider
                     .iter()
-                    .for_each(|provider| provider.admission().take_consent(node, signed.clone()));
+                    .for_each(|provider| provider.admission.take_consent(node, signed.clone()));
                 moves::answer_with(&mut stream, &Reply::Noted).await;
             }
             Some(Request::Inquiry(
@@ -376,7 +377,7 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
     let InboundTrade { node, request, reply } = *trade;
     let response = match (provider, request) {
         (_, TradeRequest::Quote { bid, offer, rate }) => {
-            let taken = buyer.take_quote(node, bid, offer, rate).await;
+            let taken = buyer.candidates.take_quote(node, bid, offer, rate).await;
             core.counters.quote_received(&taken);
             taken.map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted)
         }
@@ -389,11 +390,14 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
         }
         (None, _) => declined(DeclineCode::UnknownOffer, "this node sells nothing: it is not a provider"),
         (Some(provider), TradeRequest::Ask { bid, spec, offer, manifest }) => {
-            answer_to_ask(core, provider.ask(node, bid, spec, offer, &manifest, None).await)
+            answer_to_ask(core, provider.admission.ask(node, bid, spec, offer, &manifest, None).await)
         }
         (Some(provider), TradeRequest::Buy { bid, spec, manifest, mandate }) => {
             let offer = mandate.order.offer;
-            answer_to_ask(core, provider.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await)
+            answer_to_ask(
+                core,
+                provider.admission.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await,
+            )
         }
         (Some(_), TradeRequest::Present(jwt)) => credentials
             .take_presentation(node, &jwt)
@@ -403,24 +407,26 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
             Ok(access) => TradeResponse::Access(access),
             Err(decline) => TradeResponse::Declined(decline),
         },
-        (Some(provider), TradeRequest::Console { lease }) => match provider.console_for(node, lease).await {
-            Ok(lines) => TradeResponse::Console(clean_lines(&lines)),
-            Err(decline) => TradeResponse::Declined(decline),
-        },
+        (Some(provider), TradeRequest::Console { lease }) => {
+            match provider.machines.console_for(node, lease).await {
+                Ok(lines) => TradeResponse::Console(clean_lines(&lines)),
+                Err(decline) => TradeResponse::Declined(decline),
+            }
+        }
         (Some(provider), TradeRequest::Send { lease, call }) => {
             let sent = provider.send_for(node, lease, call).await;
             sent.map_or_else(TradeResponse::Declined, TradeResponse::Sent)
         }
         (Some(provider), TradeRequest::Power { lease, power }) => {
-            let taken = provider.set_power(node, lease, power);
+            let taken = provider.machines.set_power(node, lease, power);
             taken.map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted)
         }
         (Some(provider), TradeRequest::Snapshots { lease, action }) => {
-            let done = provider.snapshots(node, lease, action).await;
+            let done = provider.machines.snapshots(node, lease, action).await;
             done.map_or_else(TradeResponse::Declined, TradeResponse::Snapshots)
         }
         (Some(provider), TradeRequest::Ports { lease, action }) => {
-            let done = provider.set_ports(node, lease, action).await;
+            let done = provider.ingress.set_ports(node, lease, action).await;
             done.map_or_else(TradeResponse::Declined, TradeResponse::Ports)
         }
     };
@@ -430,7 +436,7 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
 
 async fn answer_about_access(services: &Services, node: B256, inquiry: Inquiry) -> Reply {
     if let (Some(provider), Inquiry::Ports { lease, change }) = (&services.provider, &inquiry) {
-        return match provider.ingress().change_ports(node, *lease, change).await {
+        return match provider.ingress.change_ports(node, *lease, change).await {
             Ok(()) => Reply::Noted,
             Err(no) if no.code == DeclineCode::Busy => Reply::NotNow(no.detail),
             Err(no) => Reply::Refused(no.detail),

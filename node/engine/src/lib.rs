@@ -18,28 +18,12 @@
 pub mod dispatch;
 pub mod interruptions;
 
-// FACADE
-pub use sublet_buyer::{self as buyer, quoter};
-pub use sublet_core::*;
-pub use sublet_provider as provider;
-/// Old paths.
-pub mod services {
-    pub use crate::{Services, interruptions};
-    pub use sublet_mobility::*;
-    pub use sublet_network::*;
-    pub use sublet_payments::*;
-    pub use sublet_trust::*;
-    pub use sublet_volumes::*;
-    pub use sublet_workloads::{containers as workloads, *};
-}
-// END FACADE
-
 use std::sync::Arc;
 
 use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
 use sublet_buyer::{Buyer, BuyerSettings, hooks::BuyerHook};
-
+use sublet_core::Core;
 use sublet_mobility::{
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
@@ -163,7 +147,7 @@ impl Services {
             hooks.extend(confidential.host.clone().map(|host| host as Arc<dyn ProviderHook>));
             let resale = Resale::new(core, Arc::clone(&buyer), &backend, resale);
             let hooks = Hooks { hooks, transfers: Box::new(host), reseller: resale.clone() };
-            Provider::new(Arc::clone(core), home.clone(), resale.backend(), settings, hooks, stop.clone())
+            Provider::new(Arc::clone(core), home.clone(), resale, settings, hooks, stop.clone())
         });
         let routes = |(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings));
         Arc::new(Self {
@@ -194,7 +178,7 @@ impl Services {
     pub async fn run_usage(self: Arc<Self>, stop: CancellationToken) {
         self.receipts.forget_old_usage();
         match &self.provider {
-            Some(provider) => self.recorder.run(provider.machines(), &stop).await,
+            Some(provider) => self.recorder.run(&*provider.machines, &stop).await,
             None => stop.cancelled().await,
         }
     }

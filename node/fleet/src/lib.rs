@@ -17,7 +17,7 @@ mod top_up;
 
 use alloy_primitives::B256;
 use sublet_buyer::{Buyer, NewBid};
-use sublet_core::{EngineError, errands::least_top_up, ledger::Allowance};
+use sublet_core::{EngineError, ledger::Allowance, relay::min_top_up};
 use sublet_store::Purchase;
 
 pub use self::{
@@ -66,7 +66,7 @@ pub trait Policy: Send {
 
     /// Ends a member. A service that records why overrides this.
     fn release(&mut self, buyer: &Buyer, lease: B256) -> Result<(), EngineError> {
-        buyer.release(lease)
+        buyer.endings.release(lease)
     }
 }
 
@@ -111,7 +111,7 @@ impl<'a, P: Policy> Fleet<'a, P> {
     pub async fn rent(&mut self, need: P::Need) -> Result<Option<B256>, EngineError> {
         let buyer = self.buyer;
         let Some(new) = Box::pin(self.policy.bid(need)).await? else { return Ok(None) };
-        let (purchase, _) = Box::pin(buyer.post_bid(new)).await?;
+        let (purchase, _) = Box::pin(buyer.bids.post_bid(new)).await?;
         self.policy.on_posted(&purchase)?;
         Ok(Some(purchase.id))
     }
@@ -128,12 +128,12 @@ impl<'a, P: Policy> Fleet<'a, P> {
         let Some(top_up) = self.policy.top_up(&member, is_early)? else { return Ok(()) };
         let room = view.max_end.saturating_sub(view.funded_until);
         let mut paid = Ok(());
-        for seconds in top_up.lengths(room, least_top_up(&member.purchase)) {
+        for seconds in top_up.lengths(room, min_top_up(&member.purchase)) {
             let check = |token| ledger.check_token_of_top_up(token, &member.purchase, seconds);
             paid =
                 token.iter().try_for_each(check).and_then(|()| self.policy.spend(&member, seconds, is_early));
             if paid.is_ok() {
-                return buyer.grant(lease, u128::from(view.rate) * u128::from(seconds), top_up.ahead);
+                return buyer.funding.grant(lease, u128::from(view.rate) * u128::from(seconds), top_up.ahead);
             }
         }
         paid

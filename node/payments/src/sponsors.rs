@@ -117,7 +117,7 @@ impl Sponsors {
     /// # Errors
     /// The market has no vouchers, or the chain does not answer.
     pub async fn all(&self) -> Result<Vec<VoucherState>, EngineError> {
-        let all = self.core.chain.vouchers_of(self.core.account.maker()).await?;
+        let all = self.core.chain.payments().vouchers_of(self.core.account.maker()).await?;
         if !all.is_empty() && !self.is_sponsor()? {
             self.core.store.put_meta(IS_SPONSOR, &true)?;
         }
@@ -130,7 +130,7 @@ impl Sponsors {
     /// It is not this account's, or the chain refuses.
     pub async fn revoke(&self, account: Address) -> Result<VoucherState, EngineError> {
         let own = async || -> Result<VoucherState, EngineError> {
-            let found = self.core.chain.voucher(account).await?;
+            let found = self.core.chain.payments().voucher(account).await?;
             Ok(found
                 .filter(|it| it.sponsor == self.core.account.maker())
                 .ok_or(SponsorError::NotOurs { account })?)
@@ -192,7 +192,7 @@ impl Sponsors {
         if core.store.meta(&key)?.unwrap_or(false) {
             return Ok(());
         }
-        let mut unstarted = core.chain.leases_of(voucher.account).await?;
+        let mut unstarted = core.chain.history().leases_of(voucher.account).await?;
         unstarted.retain(|lease| lease.view.state == LeaseState::Opened);
         if unstarted.is_empty() {
             core.store.put_meta(&key, &true)?;

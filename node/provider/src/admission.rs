@@ -164,7 +164,7 @@ impl Admission {
             hook.admit_to(&request.offer.signed.order, &request.bid.order).await?;
         }
         // A lease that is seen too late does not start, and costs the bond.
-        if !self.core.chain.keeps_up().await {
+        if !self.core.chain.tempo().keeps_up().await {
             return Err(decline(DeclineCode::Busy, "the provider is catching up with the chain"));
         }
         if is_sublet(&request.offer.signed.order.traits) {
@@ -506,7 +506,7 @@ impl Admission {
 pub(super) async fn lacks_gas(core: &Core) -> Result<bool, EngineError> {
     let chain = &core.chain;
     let (have, price) =
-        tokio::try_join!(chain.gas_balance(), Box::pin(chain.price_of_work(WORK_OF_A_LEASE)))?;
+        tokio::try_join!(chain.gas().balance(), Box::pin(chain.gas().price_of_work(WORK_OF_A_LEASE)))?;
     let open = core.store.all::<Promise>()?.len() as u128;
     Ok(have < price.saturating_mul(open + 1))
 }

@@ -286,8 +286,10 @@ impl Provider {
     }
 
     async fn poll_backend(&self) -> Result<(), EngineError> {
-        let given_up = self.steps.give_up_leaving().await;
-        given_up.and(self.offers.update_generated().await)
+        if let Err(error) = self.steps.give_up_leaving().await {
+            tracing::warn!(%error, "cannot tell which machines the backend takes away; trying again");
+        }
+        self.offers.update_generated().await
     }
 
     async fn pass(&self, sweep: bool) -> Result<(), EngineError> {
@@ -298,7 +300,7 @@ impl Provider {
             self.capacity.note_unexplained(machines)?;
         }
         if sublet_core::attention::for_provider(&self.core, &open, machines).unwrap_or(true) {
-            self.core.chain.follow_closely();
+            self.core.chain.tempo().follow_closely();
         }
         let offline = self.core.chain.silence() > self.config.max_offline;
         self.steps.advance(&open, &observed, offline)?;

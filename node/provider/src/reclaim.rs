@@ -74,7 +74,8 @@ async fn staged(
     if chosen.is_empty() {
         return Ok(Vec::new());
     }
-    let times = core.chain.notices_of(chosen.iter().map(|one| one.signed.consent.lease).collect()).await?;
+    let times =
+        core.chain.payments().notices_of(chosen.iter().map(|one| one.signed.consent.lease).collect()).await?;
     let now = core.chain.newest().head.timestamp;
     let staged = chosen.into_iter().zip(times).map(|(one, given_at)| {
         let stage = Stage::of(given_at, one.signed.consent.notice, now);
@@ -100,7 +101,7 @@ async fn reclaim_pass(core: &Core) -> Result<(), EngineError> {
     for (one, stage) in staged(core, |one, state| one.is_wanted && state == LeaseState::Active).await? {
         let lease = one.signed.consent.lease;
         // A notice ends by the time of the newest block.
-        core.chain.follow_closely();
+        core.chain.tempo().follow_closely();
         let call = match stage {
             Stage::Unnoticed => PaymentCall::GiveNotice { lease },
             Stage::Noticed(_) => continue,

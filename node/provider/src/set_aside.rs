@@ -107,7 +107,7 @@ impl SetAside {
         let known = self.issued.lock().clone().unwrap_or_default();
         let known: HashMap<u32, Issued> = known.into_iter().map(|one| (one.series.number, one)).collect();
         let all = match chain.deployment().reservations() {
-            Ok(_) => chain.series_issued_by(self.core.account.maker()).await?,
+            Ok(_) => chain.reservations().series_issued_by(self.core.account.maker()).await?,
             Err(_) => Vec::new(),
         };
         let now = self.core.now();
@@ -119,7 +119,7 @@ impl SetAside {
                 _ if series.voided == 0 => (series.terms.units, now),
                 Some(old) => (old.units_owed, old.read_at),
                 // It takes much gas for a long series, and any holder can make it necessary. Answers must not depend on it.
-                None => match chain.units_owed(series.number).await {
+                None => match chain.reservations().units_owed(series.number).await {
                     Ok(units) => (units, now),
                     Err(error) => {
                         tracing::warn!(series = series.number, %error, "cannot read what a series owes; trying again");

@@ -115,13 +115,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits for the next pass. Returns `false` once the node stops and the jobs are drained.
-    pub async fn next(&mut self) -> bool {
-        self.next_or(pending()).await
-    }
-
-    /// As [`Self::next`], with one more trigger for this wait.
-    pub async fn next_or(&mut self, trigger: impl Future<Output = ()>) -> bool {
+    /// Waits for the next pass, which `trigger` also causes. Returns `false` once the node stops and the jobs are drained.
+    async fn next_or(&mut self, trigger: impl Future<Output = ()>) -> bool {
         if !std::mem::take(&mut self.is_due) {
             let mut woken: FuturesUnordered<_> = self.wakers.iter().copied().map(Notify::notified).collect();
             tokio::select! {
@@ -160,12 +155,12 @@ mod tests {
     async fn a_pass_is_due_at_the_start_and_once_for_the_wake_ups_during_the_last() {
         let (stop, first, second) = (CancellationToken::new(), Notify::new(), Notify::new());
         let mut runner = Runner::on_demand(&stop).woken_by(&first).woken_by(&second);
-        assert_eq!(runner.next().now_or_never(), Some(true));
-        assert_eq!(runner.next().now_or_never(), None);
+        assert_eq!(runner.next_or(pending()).now_or_never(), Some(true));
+        assert_eq!(runner.next_or(pending()).now_or_never(), None);
         second.notify_one();
         second.notify_one();
-        assert!(runner.next().await);
-        assert_eq!(runner.next().now_or_never(), None);
+        assert!(runner.next_or(pending()).await);
+        assert_eq!(runner.next_or(pending()).now_or_never(), None);
         assert!(runner.next_or(async {}).await);
     }
 
@@ -203,7 +198,7 @@ mod tests {
     async fn a_delayed_runner_pauses_first() {
         let (stop, pause, began) =
             (CancellationToken::new(), Duration::from_millis(20), tokio::time::Instant::now());
-        assert!(Runner::every(pause, &stop).delayed().next().await);
+        assert!(Runner::every(pause, &stop).delayed().next_or(pending()).await);
         assert!(began.elapsed() >= pause);
     }
 
@@ -214,7 +209,7 @@ mod tests {
         jobs.start(B256::ZERO, async { JobEnd::Done });
         stop.cancel();
         assert!(jobs.is_running(&B256::ZERO));
-        assert!(!Runner::on_demand(&stop).draining(&jobs).next().await);
+        assert!(!Runner::on_demand(&stop).draining(&jobs).next_or(pending()).await);
         assert!(!jobs.is_running(&B256::ZERO));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use sublet_chain::{Flight, Journal, Losses};
+use sublet_chain::{Flight, Journal, JournalError, Losses};
 
 use crate::{Row as _, Store, row};
 
@@ -12,24 +12,24 @@ const LOSSES: &str = "relay_losses";
 row!(Flight, "flights", |row| [row.from.as_slice(), &row.nonce.to_be_bytes()].concat());
 
 impl Journal for Store {
-    fn flights(&self) -> Result<Vec<Flight>, String> {
-        self.all().map_err(|error| error.to_string())
+    fn flights(&self) -> Result<Vec<Flight>, JournalError> {
+        self.all().map_err(JournalError::new)
     }
 
-    fn note(&self, flight: &Flight) -> Result<(), String> {
-        self.put(flight).map_err(|error| error.to_string())
+    fn note(&self, flight: &Flight) -> Result<(), JournalError> {
+        self.put(flight).map_err(JournalError::new)
     }
 
-    fn forget(&self, flight: &Flight) -> Result<(), String> {
-        self.remove::<Flight>(&flight.key()).map_err(|error| error.to_string())
+    fn forget(&self, flight: &Flight) -> Result<(), JournalError> {
+        self.remove::<Flight>(&flight.key()).map_err(JournalError::new)
     }
 
-    fn losses(&self) -> Result<Losses, String> {
-        self.meta::<Losses>(LOSSES).map(Option::unwrap_or_default).map_err(|error| error.to_string())
+    fn losses(&self) -> Result<Losses, JournalError> {
+        self.meta::<Losses>(LOSSES).map(Option::unwrap_or_default).map_err(JournalError::new)
     }
 
-    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
-        self.put_meta(LOSSES, losses).map_err(|error| error.to_string())
+    fn note_losses(&self, losses: &Losses) -> Result<(), JournalError> {
+        self.put_meta(LOSSES, losses).map_err(JournalError::new)
     }
 }
 
@@ -45,29 +45,29 @@ impl ClosedStore {
         Self(path)
     }
 
-    fn store(&self) -> Result<Store, String> {
-        Store::open(&self.0).map_err(|error| error.to_string())
+    fn store(&self) -> Result<Store, JournalError> {
+        Store::open(&self.0).map_err(JournalError::new)
     }
 }
 
 impl Journal for ClosedStore {
-    fn flights(&self) -> Result<Vec<Flight>, String> {
+    fn flights(&self) -> Result<Vec<Flight>, JournalError> {
         self.store()?.flights()
     }
 
-    fn note(&self, flight: &Flight) -> Result<(), String> {
+    fn note(&self, flight: &Flight) -> Result<(), JournalError> {
         self.store()?.note(flight)
     }
 
-    fn forget(&self, flight: &Flight) -> Result<(), String> {
+    fn forget(&self, flight: &Flight) -> Result<(), JournalError> {
         self.store()?.forget(flight)
     }
 
-    fn losses(&self) -> Result<Losses, String> {
+    fn losses(&self) -> Result<Losses, JournalError> {
         Journal::losses(&self.store()?)
     }
 
-    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
+    fn note_losses(&self, losses: &Losses) -> Result<(), JournalError> {
         self.store()?.note_losses(losses)
     }
 }

@@ -7,9 +7,9 @@ use sublet_buyer::{Buyer, NewBid};
 use sublet_chain::TxReport;
 use sublet_core::{
     EngineError,
-    errands::least_top_up,
     error::{Kind, ServiceError},
     ledger::Allowance,
+    relay::min_top_up,
 };
 use sublet_fleet::{Fleet, Member, Policy, TopUp};
 use sublet_market::Explanation;
@@ -56,7 +56,7 @@ impl Allowances {
             return Err(NumberedName.into());
         }
         let series = match new.policy.reservation {
-            Some(id) => core.chain.series(id.series).await?,
+            Some(id) => core.chain.reservations().series(id.series).await?,
             None => None,
         };
         core.ledger.open_token(token, series.as_ref())?;
@@ -81,13 +81,13 @@ impl Allowances {
             }
             new.net = Some(namespace);
         }
-        self.buyer.post_bid(new).await
+        self.buyer.bids.post_bid(new).await
     }
 
     /// Buys more time for one of the token's leases.
     pub async fn top_up(&self, token: &Allowance, id: B256, seconds: u32) -> Result<TxReport, EngineError> {
-        self.buyer.purchase_of(id)?;
-        self.buyer.top_up_within(Some(token), id, seconds).await
+        self.buyer.purchases.get(id)?;
+        self.buyer.funding.top_up(Some(token), id, seconds).await
     }
 
     /// Renews a lease with the label `sublet/renew=connected` until the result is dropped, and while `token` yields the budget
@@ -97,7 +97,7 @@ impl Allowances {
         lease: B256,
         token: impl Fn() -> Option<Allowance> + Send + Sync + 'static,
     ) -> Option<DropGuard> {
-        self.buyer.purchase_of(lease).ok()?.policy.labels.get(RENEW.0).filter(|value| *value == RENEW.1)?;
+        self.buyer.purchases.get(lease).ok()?.policy.labels.get(RENEW.0).filter(|value| *value == RENEW.1)?;
         let buyer = Arc::clone(&self.buyer);
         let stop = CancellationToken::new();
         let guard = stop.clone().drop_guard();
@@ -132,7 +132,7 @@ impl Policy for TokenPolicy {
         let half = member.purchase.bid.order.duration / 2;
         let is_due = member.is_open()
             && member.granted_until().is_some_and(|until| until <= self.now + u64::from(half));
-        let wanted = half.max(least_top_up(&member.purchase));
+        let wanted = half.max(min_top_up(&member.purchase));
         Ok(is_due.then_some(TopUp { wanted, minimum: wanted, ahead: half }))
     }
 

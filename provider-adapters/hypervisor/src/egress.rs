@@ -164,6 +164,8 @@ mod tests {
         for (text, means) in [("203.0.113.0/24", "203.0.113.0/24"), ("1.2.3.4", "1.2.3.4/32")] {
             assert_eq!(text.parse::<Subnet>().unwrap().to_string(), means);
         }
+        let debugged = format!("{:?}", "203.0.113.7/24".parse::<Subnet>().unwrap());
+        assert_eq!(debugged, "Subnet { address: 203.0.113.7, prefix: 24 }");
         for wrong in ["", "1.2.3", "1.2.3.4/33", "::/0", "1.2.3.4/24; accept"] {
             assert!(wrong.parse::<Subnet>().unwrap_err().contains("203.0.113.0/24"), "{wrong}");
         }

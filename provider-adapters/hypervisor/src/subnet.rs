@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter::support::NOT_PUBLIC;
 
 /// An IPv4 network, written as `203.0.113.0/24`; an address alone is a network of one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Subnet(Ipv4Net);
 
@@ -49,6 +49,16 @@ impl TryFrom<String> for Subnet {
 
     fn try_from(text: String) -> Result<Self, String> {
         text.parse()
+    }
+}
+
+/// The stored key of a trial boot is a hash of this text. Another text would repeat every trial after an upgrade.
+impl fmt::Debug for Subnet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subnet")
+            .field("address", &self.0.addr())
+            .field("prefix", &self.0.prefix_len())
+            .finish()
     }
 }
 

@@ -11,12 +11,12 @@ use sublet_adapter::{
     support::{HostKey, check_room},
 };
 use sublet_attestation::agent;
-use sublet_engine::services::confidential::launch_of;
 use sublet_market::{
     Access, Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage,
     limits::SSH_PORT,
     ports::{PortChange, PortSet},
 };
+use sublet_trust::confidential::launch_of;
 
 use super::{
     enclave,

@@ -11,7 +11,7 @@ use sublet_attestation::{
     agent::{Answer, Request},
     emulated::{DEBUG_POLICY, Platform},
 };
-use sublet_engine::services::confidential::{Outside, launch_of};
+use sublet_trust::confidential::{Outside, launch_of};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
 use super::machines::{Enclave, Machine, Machines};
@@ -24,16 +24,16 @@ pub(crate) struct FakeOutside;
 
 #[async_trait]
 impl Outside for FakeOutside {
-    async fn measure(&self, _: &str) -> Result<Images, String> {
+    async fn measure(&self, _: &str) -> io::Result<Images> {
         Ok(Images { hardware: ImageMeasurement { memory: Hex([2; 48]), ..IMAGE }, emulated: Some(IMAGE) })
     }
 
-    async fn fetch(&self, _: &str) -> Result<Vec<u8>, String> {
-        Err("no key service is simulated".to_owned())
+    async fn fetch(&self, _: &str) -> io::Result<Vec<u8>> {
+        Err(io::Error::other("no key service is simulated"))
     }
 
-    async fn download(&self, _: &str, _: u64) -> Result<tokio::fs::File, String> {
-        Err("no web server is simulated".to_owned())
+    async fn download(&self, _: &str, _: u64) -> io::Result<tokio::fs::File> {
+        Err(io::Error::other("no web server is simulated"))
     }
 }
 

@@ -13,20 +13,21 @@ pub(crate) struct FakeFunction {
 impl FakeFunction {
     /// What a script of the functions' service prints; `None` for other scripts.
     pub(super) fn run(&mut self, script: &str, boot: u64) -> Option<String> {
-        if let Some((start, rest)) = script.rsplit_once(">start && sh agent.sh install ") {
+        if let Some(rest) = script.strip_prefix("call functions 'install' '") {
+            let (revision, start) = rest.split_once('\'')?;
             let mut words = start
                 .rsplit("PORT=")
                 .next()?
                 .split(|c: char| !c.is_alphanumeric())
                 .filter(|it| !it.is_empty());
             self.word = words.find(|it| *it == "serve").and(words.next()).map(str::to_owned);
-            self.revision = Some((boot, rest.split(' ').next()?.to_owned()));
+            self.revision = Some((boot, revision.to_owned()));
             return Some(String::new());
         }
         let state = if self.word.is_some() { "started\n" } else { "exited 127 3\nnot found\n" };
-        script
-            .contains("sh agent.sh report")
-            .then(|| self.revision(boot).map(|it| format!("{it}\n{state}")).unwrap_or_default())
+        script.starts_with("call functions 'report'").then(|| {
+            self.revision(boot).map(|it| format!("revision {it}\nstate {state}")).unwrap_or_default()
+        })
     }
 
     fn revision(&self, boot: u64) -> Option<&str> {

@@ -73,7 +73,8 @@ async fn serve(
     stream.write_all(format!("{VERSION}\r\n").as_bytes()).await?;
     let mut line = String::new();
     stream.read_line(&mut line).await?;
-    if let Some(slots) = line.strip_prefix(job_session::LOGIN).and_then(|slots| slots.trim().parse().ok()) {
+    let slots = line.strip_prefix(job_session::LOGIN).and_then(|rest| rest.split('\'').next()?.parse().ok());
+    if let Some(slots) = slots {
         let (key, boots) =
             ((machine.host.number, machine.order.lease), machine.disk.map_or(0, |disk| disk.boots));
         return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
@@ -127,8 +128,8 @@ fn output(machine: &Machine, command: &str) -> String {
         format!("{}\n", machine.told_name.as_deref().unwrap_or(machine.name()))
     } else if command.contains("&& echo passed") {
         "passed\n".to_owned()
-    } else if command.contains("wg ") {
-        format!("{:A>43}=\n", machine.access.port)
+    } else if command.starts_with("call nets ") {
+        format!("key {:A>43}=\n", machine.access.port)
     } else {
         String::new()
     }

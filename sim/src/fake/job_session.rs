@@ -18,8 +18,8 @@ use super::{
     machines::Machines,
 };
 
-/// Stands before the number of slots in the login's command.
-pub(super) const LOGIN: &str = "exec sh agent.sh session ";
+/// Stands before the number of slots in the login's call.
+pub(super) const LOGIN: &str = "call jobs 'session' '";
 
 pub(super) struct Session<'a> {
     pub(super) machines: &'a Mutex<Machines>,

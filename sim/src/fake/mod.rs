@@ -1,6 +1,7 @@
 //! Stand-ins for everything outside a node.
 
 pub(crate) mod backend;
+mod call;
 pub(crate) mod chain;
 pub(crate) mod disk;
 pub(crate) mod enclave;

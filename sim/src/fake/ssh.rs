@@ -11,14 +11,14 @@ use alloy::primitives::B256;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-use sublet_engine::guest::{Channel, ReverseForward, Session, SshClient, SshError, Stdio};
+use sublet_core::guest::{Channel, ReverseForward, Session, SshClient, SshError, Stdio};
 use sublet_market::Access;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional, duplex, join},
     time::timeout,
 };
 
-use super::{guest, job_session, machines::Machines};
+use super::{call, guest, job_session, machines::Machines};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -95,10 +95,10 @@ impl Channel for FakeChannel {
     ) -> Result<u32, SshError> {
         let Stdio { input, output, errors, .. } = stdio;
         let mut client = join(input, output);
-        let slots = command.split_once(job_session::LOGIN).and_then(|(_, rest)| rest.split(' ').next());
-        let job = slots.map(|slots| format!("{}{slots}", job_session::LOGIN));
-        if let Some(session) = job.as_deref().or(command.contains(guest::COUNTERS).then_some(command)) {
-            self.send(session).await?;
+        let called = call::read(command, &mut client).await?;
+        let command = called.as_deref().unwrap_or(command);
+        if command.starts_with(job_session::LOGIN) || command.contains(guest::COUNTERS) {
+            self.send(command).await?;
             // The server's banner.
             while self.stream.read_u8().await? != b'\n' {}
             copy_bidirectional(&mut client, &mut self.stream).await?;
@@ -119,7 +119,9 @@ impl Channel for FakeChannel {
         } else {
             let mut input = Vec::new();
             client.read_to_end(&mut input).await?;
-            let output = self.run(&format!("{command} {}", String::from_utf8_lossy(&input))).await?;
+            let input = String::from_utf8_lossy(&input);
+            let line = call::shorten(&input).unwrap_or_else(|| format!("{command} {input}"));
+            let output = self.run(&line).await?;
             client.write_all(output.as_bytes()).await?;
         }
         Ok(0)

@@ -35,7 +35,7 @@ impl FakeAgent<'_> {
         let sessions = self.machines.lock().targets.lock().sessions.clone();
         let outcome =
             match sessions.iter().filter_map(Weak::upgrade).find(|session| session.url(0).contains(token)) {
-                Some(session) if self.script.trim_end().ends_with("main attach;") => {
+                Some(session) if self.script.starts_with("call volumes 'main' 'attach'") => {
                     self.attach(&session).await
                 }
                 Some(session) => self.back_up(&session).await,

@@ -13,7 +13,7 @@ pub struct FakeWorkload {
 impl FakeWorkload {
     /// What a command of the workloads' service prints; `None` for other commands.
     pub(super) fn run(&mut self, command: &str) -> Option<String> {
-        if let Some((_, rest)) = command.rsplit_once("'agent.sh' 'install' ") {
+        if let Some(rest) = command.strip_prefix("call containers 'install' ") {
             // The fake ssh client appends the input to the command.
             let words: Vec<&str> = rest.split_whitespace().map(|word| word.trim_matches('\'')).collect();
             if let [revision, bytes, _container, bundle] = words[..]
@@ -21,7 +21,7 @@ impl FakeWorkload {
             {
                 (self.bundle, self.revision) = (Some(bundle.to_owned()), Some(revision.to_owned()));
             }
-        } else if command.contains("[ -s revision ]") {
+        } else if command.starts_with("call report ") {
             let report = |revision| format!("revision {revision}\nstate ready\nhas_run true\n");
             return Some(self.revision.as_ref().map(report).unwrap_or_default());
         } else {

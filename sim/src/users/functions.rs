@@ -4,8 +4,8 @@ use anyhow::Context as _;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use sublet_api::{functions::FunctionInfo, types::OfferInfo};
-use sublet_engine::services::routes::Routes;
 use sublet_market::function::FUNCTIONS;
+use sublet_network::routes::Routes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{act, buyer::Buyer, merged, pool_machine};

@@ -161,7 +161,7 @@ impl SelfishHolder<'_> {
     /// Whether the provider is safe from the refund of a redemption.
     pub async fn is_answered(&self, bid: B256) -> anyhow::Result<bool> {
         let chain = self.second_account.clone();
-        let work = Box::pin(async move { chain.redemption(bid).await });
+        let work = Box::pin(async move { chain.reservations().redemption(bid).await });
         Ok(beside(&self.buyer.node, work).await?.context("no redemption")?.answered)
     }
 

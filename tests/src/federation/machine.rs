@@ -191,7 +191,7 @@ fn switch_of(node: &NodeProcess, lease: &str) -> anyhow::Result<Option<(SystemTi
 /// When the move into a lease was first seen in a block.
 async fn until_recorded(net: &Devnet, lease: B256) -> anyhow::Result<SystemTime> {
     let deadline = Instant::now() + SOON;
-    while net.bank.moves_of(lease).await?.is_empty() {
+    while net.bank.migrations().moves_of(lease).await?.is_empty() {
         ensure!(Instant::now() < deadline, "the move is not on record");
         tokio::time::sleep(LOOK_EVERY).await;
     }

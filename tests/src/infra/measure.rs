@@ -85,8 +85,8 @@ async fn application(chain: &Chain) -> anyhow::Result<Application> {
     let call = Infra::createCall { name: "measured".into(), settings, rules, manager: chain.address() };
     let order =
         InfraOrder { application: None, part: InfraPart::Factory, data: call.abi_encode().into(), stake: 0 };
-    let made = chain.carry_out(&order).await?;
-    Ok(chain.application_of(made.last().context("a transaction")?.hash).await?)
+    let made = chain.infra().carry_out(&order).await?;
+    Ok(chain.infra().application_of(made.last().context("a transaction")?.hash).await?)
 }
 
 async fn market(block_time: Option<Duration>) -> anyhow::Result<(Anvil, Chain)> {
@@ -127,6 +127,7 @@ async fn on_chain(block_time: Option<Duration>) -> anyhow::Result<OnChain> {
     let (application_, data) = (Some(shop.address), join.abi_encode().into());
     let stake = 1_000_u128 * u128::from(SEATS);
     chain
+        .infra()
         .carry_out(&InfraOrder { application: application_, part: InfraPart::Application, data, stake })
         .await?;
     let begun = Instant::now();

@@ -247,8 +247,9 @@ pub async fn pass(net: &Devnet) -> anyhow::Result<()> {
 
 /// Moves the clock to the validators' next epoch, if an application waits for its random number.
 pub async fn skip_to_draws(net: &Devnet) -> anyhow::Result<()> {
-    for address in net.bank.applications().await? {
-        let drawn_in = net.bank.application(address).await?.ask(Contract::epochCall {}).await?.drawBlock;
+    for address in net.bank.infra().applications().await? {
+        let drawn_in =
+            net.bank.infra().application(address).await?.ask(Contract::epochCall {}).await?.drawBlock;
         let wait = (drawn_in * COMMITTEES).saturating_sub(net.bank.head().await?.timestamp);
         if wait > 0 {
             net.anvil.advance(wait).await?;
@@ -384,7 +385,7 @@ pub async fn add_validators(net: &mut Devnet) -> anyhow::Result<()> {
     }
     for address in addresses {
         until("a node with [validator] does not join", LIMIT, async || {
-            Ok(net.bank.validator(Version::Second, address).await?.0.then_some(()))
+            Ok(net.bank.validators().validator(Version::Second, address).await?.0.then_some(()))
         })
         .await?;
     }

@@ -53,14 +53,14 @@ const NARROW: [(&str, &[&str]); 8] = [
     ("sublet-adapter", &["sublet-market"]),
 ];
 
-/// What starts programs by itself: the function that keeps secrets from them; the machine and its keeper, which get
+/// What starts programs by itself: the function that keeps secrets from them; the machine and its watchdog, which get
 /// less still; whoever starts nodes: they get what users give to theirs; and the agent inside a guest.
 const SPAWNERS: [&str; 7] = [
     "node/base/src/child.rs",
     "guest/agent/",
     "provider-adapters/hypervisor/src/qemu.rs",
     "provider-adapters/hypervisor/src/launch.rs",
-    "provider-adapters/hypervisor/src/keeper.rs",
+    "provider-adapters/hypervisor/src/watchdog.rs",
     "node/cli/src/devnet/",
     "node/cli/src/offline/background.rs",
 ];

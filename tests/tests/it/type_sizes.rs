@@ -16,24 +16,6 @@ const MAX_FILES: usize = 4;
 /// Tests included.
 const MAX_CRATE_LINES: usize = 20_000;
 
-/// The types that are still too large: crate, name, and the most methods and files that each may have. Only lower these.
-const TOO_LARGE: &[(&str, &str, usize, usize)] = &[
-    ("chain", "Chain", 169, 33),
-    ("chain", "Deployment", 40, 13),
-    ("chain", "Rpc", 57, 9),
-    ("chain", "Sender", 50, 8),
-    ("daemon", "Config", 21, 8),
-    ("engine", "Buyer", 199, 34),
-    ("engine", "Core", 41, 10),
-    ("engine", "Deployments", 90, 17),
-    ("engine", "Destination", 28, 7),
-    ("engine", "Grants", 32, 7),
-    ("engine", "Orchestrator", 39, 7),
-    ("engine", "UptimeService", 71, 14),
-    ("p2p", "Task", 65, 9),
-    ("store", "Store", 79, 15),
-];
-
 #[derive(Default)]
 struct Size {
     methods: usize,
@@ -116,7 +98,6 @@ fn sizes(dir: &Path) -> BTreeMap<(String, Option<PathBuf>), Size> {
 #[test]
 fn no_type_has_too_many_methods_or_files() {
     let mut faults = Vec::new();
-    let mut unused = TOO_LARGE.to_vec();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../node")).unwrap() {
         let entry = entry.unwrap();
         let dir = entry.path().join("src");
@@ -126,19 +107,11 @@ fn no_type_has_too_many_methods_or_files() {
         let owner = entry.file_name().into_string().unwrap();
         for ((name, _), Size { methods, files }) in sizes(&dir) {
             let files = files.len();
-            if methods <= MAX_METHODS && files <= MAX_FILES {
-                continue;
-            }
-            let listed = unused.iter().position(|one| one.0 == owner && one.1 == name);
-            if !listed.map(|index| unused.remove(index)).is_some_and(|one| methods <= one.2 && files <= one.3)
-            {
+            if methods > MAX_METHODS || files > MAX_FILES {
                 faults.push(format!("{name} of {owner} has {methods} methods in {files} files: split it"));
             }
         }
     }
-    faults.extend(
-        unused.iter().map(|one| format!("{} is not too large any more: remove it from the list", one.1)),
-    );
     assert!(faults.is_empty(), "{faults:#?}");
 }
 

@@ -54,7 +54,8 @@ impl Endings {
         let end = self.core.store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end);
         let end = end.filter(|end| end.reason == EndReason::Closed && purchase.ending.is_none());
         let Some((end, notice)) = end.zip(purchase.notice()) else { return Ok(()) };
-        let given_at = match self.core.chain.notices_of(vec![id]).await.map_err(EngineError::from) {
+        let given_at = match self.core.chain.payments().notices_of(vec![id]).await.map_err(EngineError::from)
+        {
             Ok(times) => times.first().copied().unwrap_or_default(),
             Err(error) if error.is_passing() => return Err(error),
             Err(error) => {

@@ -17,7 +17,7 @@ use sublet_infra::{
     BidPolicy,
     quote::{QuoteInfo, QuoteKind, QuoteRequest, QuotedMachine},
 };
-use sublet_market::{Resources, TradeTerms, given, storage};
+use sublet_market::{Resources, TradeTerms, bounds, storage};
 
 use self::fit::Listing;
 pub use self::{
@@ -62,7 +62,7 @@ impl<'a> Quoter<'a> {
     /// # Errors
     /// The request is invalid, or the store cannot be read. That no offer fits is no error, but the quote's `refusal`.
     pub fn quote(self, mut request: QuoteRequest, peers: usize) -> Result<QuoteInfo, EngineError> {
-        given::UNITS.check(request.units.unwrap_or(1))?;
+        bounds::UNITS.check(request.units.unwrap_or(1))?;
         if request.policy != request.policy.provider_criteria() {
             return Err(EngineError::input(UnknownOption));
         }
@@ -95,7 +95,7 @@ impl<'a> Quoter<'a> {
 
     /// Others' offers of machines, the taken ones too, from the providers that a request allows. The cheapest is first.
     fn listings(self, request: &QuoteRequest) -> Result<Vec<Listing>, EngineError> {
-        let uptimes = self.core.store.uptimes(self.core.now())?;
+        let uptimes = self.core.store.uptime().totals(self.core.now())?;
         let voucher = self.core.account.known_voucher();
         let book = self.core.book.lock();
         let mut offers: Vec<_> =

@@ -51,11 +51,11 @@ impl Others {
     /// The lease is another's, who has granted this account nothing; or the chain does not answer.
     pub async fn lease(&self, id: B256) -> Result<Option<(ChainLease, Roles)>, EngineError> {
         let chain = &self.core.chain;
-        if !chain.has_grants() {
+        if !chain.access().has_grants() {
             return Ok(None);
         }
         let maker = self.core.account.maker();
-        let roles = chain.roles_of(id, maker).await?;
+        let roles = chain.access().roles_of(id, maker).await?;
         let view = chain.lease(id).await?;
         if roles.is_empty() {
             return match view.state {
@@ -69,7 +69,7 @@ impl Others {
         let lease = match known {
             Some(lease) => ChainLease { view, ..lease },
             None => {
-                let found = chain.lease_histories(vec![id]).await?.pop();
+                let found = chain.history().lease_histories(vec![id]).await?.pop();
                 let Some(LeaseHistory { events, .. }) = found else { return Ok(None) };
                 ChainLease { id, view, changed_at: None, events, end: None }
             }

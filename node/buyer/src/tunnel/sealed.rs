@@ -52,7 +52,7 @@ impl Tunnels {
         let is_sublet = purchase.offer.iter().chain(&purchase.mandated).any(says_so)
             && offer_of(&purchase, lease, &self.core.chain.domain()).as_ref().is_some_and(says_so);
         let Some(settlement) = lease.opening().filter(|_| is_sublet) else { return Ok(None) };
-        let events = self.core.chain.opened_by(settlement).await?;
+        let events = self.core.chain.history().opened_by(settlement).await?;
         let host = bought_by(lease.view.provider, &events);
         let host = host.ok_or_else(|| cheated("has not shown on the chain whose it is"))?;
         self.core.store.update::<Purchase>(lease.id.as_slice(), |purchase| purchase.host = Some(host))?;

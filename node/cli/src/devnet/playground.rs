@@ -171,10 +171,11 @@ async fn fund(net: &Devnet, member: &Member) -> anyhow::Result<()> {
     if !member.is_validator {
         return Ok(net.fund(address, member.funds).await?);
     }
-    let (_, _, stake) = net.bank.validator(Version::Second, address).await?;
+    let (_, _, stake) = net.bank.validators().validator(Version::Second, address).await?;
     net.fund(address, member.funds.saturating_add(stake.saturating_to())).await?;
     let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), member.key.clone()).await?;
-    let commitment = HashChain::new(chain.beacon_secret(&member.key.clone().into(), 1).await?).commitment();
+    let commitment =
+        HashChain::new(chain.validators().beacon_secret(&member.key.clone().into(), 1).await?).commitment();
     for call in [TrustCall::ApproveStake { coins: stake }, TrustCall::JoinWith { commitment }] {
         chain.execute(Version::Second.call(call)).await?;
     }

@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
+use sublet_buyer::fetch_console;
 use sublet_chain::Deployment;
+use sublet_core::error::Kind;
 use sublet_daemon::config::Config;
-use sublet_engine::{buyer::fetch_console, error::Kind};
 use sublet_p2p::{self as p2p, P2pConfig};
 use tokio_util::sync::CancellationToken;
 

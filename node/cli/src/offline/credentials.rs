@@ -2,8 +2,8 @@
 
 use sublet_chain::Chain;
 use sublet_daemon::config::{Config, IdentityConfig};
-use sublet_engine::services::credentials::check_status;
 use sublet_identity::{Credential, Did, Refusal, WebKeys, web_issuers};
+use sublet_trust::credentials::check_status;
 
 use crate::{context::Context, errors::Refused};
 
@@ -30,5 +30,5 @@ pub(crate) async fn web_keys(context: &Context, jwt: &str, issuers: &[Did]) -> a
     let has_settings = !web_issuers(jwt).is_empty() && context.home.config().exists();
     let settings =
         if has_settings { Config::load(&context.home)?.identity } else { IdentityConfig::default() };
-    Ok(settings.issuers().keys_for(jwt, issuers).await.map_err(Refused)?)
+    Ok(settings.issuers().keys_for(jwt, issuers).await.map_err(|error| Refused(error.to_string()))?)
 }

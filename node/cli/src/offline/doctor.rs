@@ -10,7 +10,7 @@ use sublet_adapter_hypervisor::try_boot;
 use sublet_aws_settings::Sdk;
 use sublet_base::wall;
 use sublet_chain::{
-    ChainError, ContractFault, Deployment, EndpointSight, GasSchedule, ReplacedContracts, look_at_endpoint,
+    ChainError, ContractFault, Deployment, EndpointStatus, GasSchedule, ReplacedContracts, poll_endpoint,
     probe_endpoint,
 };
 use sublet_daemon::{
@@ -64,7 +64,7 @@ pub(crate) fn before_offer(context: &Context) -> anyhow::Result<()> {
 async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result<Vec<Finding>> {
     let sells = config.provider.is_some();
     let looks = endpoints(config).await?;
-    let best = looks.iter().flatten().max_by_key(|sight| sight.head.number).cloned();
+    let best = looks.iter().flatten().max_by_key(|endpoint| endpoint.head.number).cloned();
     let mut found = vec![doctor::chain(&looks)];
     let deployment = context.deployment()?;
     for (url, _) in config.chain.rpc_urls().into_iter().zip(&looks).filter(|(_, look)| look.is_ok()) {
@@ -143,9 +143,9 @@ async fn contracts(context: &Context) -> anyhow::Result<Vec<Finding>> {
 }
 
 /// All endpoints at once: one that is silent keeps the others from nothing.
-async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointSight, ChainError>>> {
+async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointStatus, ChainError>>> {
     let deployment = Deployment::read(&config.chain.deployment)?;
-    let ask = |url| look_at_endpoint(url, &deployment, ANSWER_WITHIN);
+    let ask = |url| poll_endpoint(url, &deployment, ANSWER_WITHIN);
     Ok(futures::future::join_all(config.chain.rpc_urls().into_iter().map(ask)).await)
 }
 

@@ -1,8 +1,8 @@
 //! Stable codes for the errors of the node's crates.
 
 use sublet_chain::ChainError;
+use sublet_core::EngineError;
 use sublet_daemon::node::NodeError;
-use sublet_engine::EngineError;
 
 pub(crate) fn of(error: &anyhow::Error) -> &str {
     if let Some(error) = error.downcast_ref::<EngineError>() {

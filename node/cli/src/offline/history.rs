@@ -101,8 +101,8 @@ impl History {
             Err(_) if !context.home.store().exists() => Vec::new(),
             Err(error) => return Err(error),
         };
-        let transfers = chain.transfers(maker).await?;
-        let mut all = match chain.account_transfers(maker).await? {
+        let transfers = chain.history().transfers(maker).await?;
+        let mut all = match chain.history().account_transfers(maker).await? {
             Some(account) => merged(transfers, &account, maker, market),
             None => transfers.iter().map(|moved| of_wallet(moved, maker, Some(market))).collect(),
         };

@@ -145,7 +145,7 @@ fn print_measurement(context: &Context, dir: &Path, image: &Path, vcpus: u32) ->
         Facts::of("vcpus", vcpus)
             .row("measurement", measurement)
             .row("if emulated", or_empty(emulated))
-            .row("in a sealed document", &images.hardware)
+            .row("in a sealed document", images.hardware)
     })
 }
 

@@ -65,9 +65,9 @@ impl MachineCommand {
         let Self::History { lease, verify } = self;
         let id = context.lease_id(&lease).await?;
         let (_, chain) = context.reader().await?;
-        let named = chain.moves_of(id).await?;
+        let named = chain.migrations().moves_of(id).await?;
         let machine = named.first().map_or(id, |moved| moved.migration.machine);
-        let mut moves = chain.moves_of(machine).await?;
+        let mut moves = chain.migrations().moves_of(machine).await?;
         moves.retain(|moved| moved.migration.machine == machine);
         let contradictions = if verify { Some(contradictions(&chain, machine, &moves).await?) } else { None };
         let life = Life { machine, places: places(&chain, machine, moves).await?, contradictions };
@@ -83,7 +83,7 @@ impl MachineCommand {
 
 async fn places(chain: &Chain, machine: B256, moves: Vec<Moved>) -> anyhow::Result<Vec<Place>> {
     let ids = std::iter::once(machine).chain(moves.iter().map(|moved| moved.migration.to_lease)).collect();
-    let leases = chain.lease_histories(ids).await?;
+    let leases = chain.history().lease_histories(ids).await?;
     let left = moves.iter().map(|moved| Some(moved.migration.stopped_at)).chain([None]).collect::<Vec<_>>();
     let came = std::iter::once(None).chain(moves.into_iter().map(Some));
     let places = leases.iter().zip(left).zip(came).map(|((lease, left), record)| place(lease, left, record));
@@ -115,7 +115,10 @@ fn place(lease: &LeaseHistory, left: Option<u64>, record: Option<Moved>) -> Plac
 /// What is wrong with the records of a machine, by the chain alone.
 async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow::Result<Vec<String>> {
     let (mut wrong, mut at, mut since) = (Vec::new(), machine, 0);
-    let left = chain.lease_histories(moves.iter().map(|moved| moved.migration.from_lease).collect()).await?;
+    let left = chain
+        .history()
+        .lease_histories(moves.iter().map(|moved| moved.migration.from_lease).collect())
+        .await?;
     for (moved, lease) in moves.iter().zip(&left) {
         let record = &moved.migration;
         if !is_charged_as_leased(record, lease.view.rate, place(lease, None, None).since) {
@@ -128,7 +131,7 @@ async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow
             wrong.push(format!("{} does not continue from the machine's previous location", moved.tx));
         }
         (at, since) = (record.to_lease, record.started_at);
-        match chain.signers_of(moved).await {
+        match chain.migrations().signers_of(moved).await {
             Ok([giver, taker]) => {
                 for (signer, provider) in [(giver, moved.giver), (taker, moved.taker)] {
                     if !chain.signs_for(provider, signer).await? {
@@ -139,7 +142,7 @@ async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow
             Err(error) => wrong.push(format!("{}: {error}", moved.tx)),
         }
         // The contract refuses a second way out of a lease; a second machine in one is told by who looks.
-        for other in chain.moves_of(record.to_lease).await? {
+        for other in chain.migrations().moves_of(record.to_lease).await? {
             if other.migration.machine != machine {
                 wrong.push(format!(
                     "{} has the machine {} in the same lease",

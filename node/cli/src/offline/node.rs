@@ -7,7 +7,6 @@ use sublet_daemon::{
     node, precautions,
 };
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
 
 use super::{
     background::{self, NodeArgs},
@@ -102,8 +101,8 @@ async fn run(
     detached: bool,
     passphrase: &PassphraseArgs,
 ) -> anyhow::Result<()> {
-    let filter =
-        EnvFilter::try_new(log).map_err(|e| anyhow::anyhow!("--log '{log}': {e}; for example info"))?;
+    let filter = sublet_daemon::log::filter(log)
+        .map_err(|e| anyhow::anyhow!("--log '{log}': {e}; for example info"))?;
     sublet_daemon::log::start(filter);
     let config = Config::load_with(&context.home, set)?;
     // Before the signals are taken over: Ctrl-C at the prompt ends the program.

@@ -65,7 +65,7 @@ impl PublicFaucet {
         sublet_daemon::log::start(EnvFilter::new("info"));
         let options = ChainOptions { journal: Arc::new(store.clone()), ..ChainOptions::default() };
         let chain = connect_chain(&context.home, &config, wallet, options).await?;
-        let trade = Box::pin(chain.price_of_work(Work::TRADE)).await.unwrap_or_default();
+        let trade = Box::pin(chain.gas().price_of_work(Work::TRADE)).await.unwrap_or_default();
         if (1..trade).contains(&self.gas) {
             let cost = format_ether(alloy_primitives::U256::from(trade));
             note!("warning: one trade may cost {cost} in gas now, which is more than a gift: raise --gas");

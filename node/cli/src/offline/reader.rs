@@ -8,7 +8,7 @@ use sublet_api::{
     types::{Amount, Operator, Wallet},
 };
 use sublet_base::home::Home;
-use sublet_chain::{Chain, ChainOptions, Deployment, GasSchedule, Work, look_at_endpoint, read_gas_prices};
+use sublet_chain::{Chain, ChainOptions, Deployment, GasSchedule, Work, poll_endpoint, read_gas_prices};
 use sublet_daemon::{config::Config, http::wallet::reputation, node::connect_chain};
 
 use super::unlock;
@@ -50,8 +50,8 @@ impl Context {
             return false;
         };
         for url in config.chain.rpc_urls() {
-            if let Ok(sight) = look_at_endpoint(url, &deployment, chain_options().request_timeout).await {
-                return sight.gas_price_wei == 0;
+            if let Ok(endpoint) = poll_endpoint(url, &deployment, chain_options().request_timeout).await {
+                return endpoint.gas_price_wei == 0;
             }
         }
         false
@@ -119,7 +119,8 @@ impl Context {
 
     /// Whether the chain says that this home's account is a voucher.
     pub(crate) async fn spends_voucher(&self) -> bool {
-        let voucher = async { anyhow::Ok(self.reader().await?.1.voucher(self.maker().await?).await?) };
+        let voucher =
+            async { anyhow::Ok(self.reader().await?.1.payments().voucher(self.maker().await?).await?) };
         matches!(Box::pin(voucher).await, Ok(Some(_)))
     }
 

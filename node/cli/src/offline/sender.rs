@@ -7,7 +7,13 @@ use sublet_api::{
     extras::LeaseTotal,
     types::{EndCost, EndedLease, Operator, Role, Transaction},
 };
+use sublet_buyer::fund::check_top_up;
 use sublet_chain::{Call, Chain, ChainOptions, InfraOrder};
+use sublet_core::{
+    EngineError,
+    account::Account,
+    error::{Kind, LeaseError},
+};
 use sublet_daemon::{
     config::Config,
     http::{
@@ -15,12 +21,6 @@ use sublet_daemon::{
         wallet::{transaction, transactions},
     },
     node::connect_chain,
-};
-use sublet_engine::{
-    EngineError,
-    account::Account,
-    buyer::fund::check_top_up,
-    error::{Kind, LeaseError},
 };
 use sublet_market::interruptible::Stage;
 use sublet_store::{ClosedStore, Ending, Purchase, Store};
@@ -64,7 +64,7 @@ impl Sender {
     }
 
     pub(crate) async fn carry_out(&self, order: &InfraOrder) -> anyhow::Result<Vec<Transaction>> {
-        Ok(transactions(&self.chain.carry_out(order).await?))
+        Ok(transactions(&self.chain.infra().carry_out(order).await?))
     }
 
     /// The transaction, and until when the lease is paid for after it.
@@ -90,7 +90,7 @@ impl Sender {
         let path = Some(context.home.store()).filter(|path| path.exists())?;
         let purchase: Purchase = Store::open(&path).ok()?.get(id.as_slice()).ok()??;
         let (notice, now) = (purchase.notice()?, self.chain.now());
-        let given_at = *self.chain.notices_of(vec![id]).await.ok()?.first()?;
+        let given_at = *self.chain.payments().notices_of(vec![id]).await.ok()?.first()?;
         Some((Stage::of(given_at, notice, now).end()?, now))
     }
 

@@ -11,12 +11,12 @@ use sublet_daemon::{
     conditions,
     http::leases::{Records, info, no_such_lease},
 };
-use sublet_engine::services::usage::{self, anchors};
 use sublet_market::{
     MarketEvent,
     usage::{UsageChain, UsageProof},
 };
 use sublet_store::{ChainLease, LeaseEnd, Store, StoreError, Volume};
+use sublet_trust::usage::{self, anchors};
 use tempfile::TempDir;
 
 use crate::{context::Context, output::note};
@@ -47,7 +47,7 @@ impl StoredLeases {
         let maker = context.maker().await?;
         let made = tempfile::tempdir()?;
         let store = Store::open(&made.path().join("leases.redb"))?;
-        for history in chain.leases_of(maker).await? {
+        for history in chain.history().leases_of(maker).await? {
             store.put(&record_of(history))?;
         }
         note("no node is running, and nothing is stored: showing the state on the chain");
@@ -66,7 +66,7 @@ impl StoredLeases {
         if open.is_empty() {
             return Ok(all);
         }
-        for mut history in chain.lease_histories(open).await? {
+        for mut history in chain.history().lease_histories(open).await? {
             let Some(stored) = self.store.find::<ChainLease>(history.id.as_slice())? else { continue };
             // The endpoint may have pruned the older events.
             let last = stored.events.last().map(|logged| logged.block);
@@ -93,7 +93,7 @@ impl StoredLeases {
 
     /// Closes the incidents of a subject, or all of them, and returns them.
     pub(crate) fn acknowledge(&self, subject: Option<&str>) -> anyhow::Result<Vec<Condition>> {
-        Ok(self.store.acknowledge(subject)?.into_iter().map(conditions::of_incident).collect())
+        Ok(self.store.incidents().acknowledge(subject)?.into_iter().map(conditions::of_incident).collect())
     }
 
     pub(crate) fn usage_records(&self, context: &Context, id: B256) -> anyhow::Result<UsageChain> {

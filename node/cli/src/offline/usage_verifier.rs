@@ -28,7 +28,7 @@ impl UsageVerifier {
         (buyer, provider): (Address, Address),
         operators: &BTreeSet<Address>,
     ) -> anyhow::Result<()> {
-        let known = self.0.leases_of(buyer).await?.into_iter().find(|known| known.id == lease);
+        let known = self.0.history().leases_of(buyer).await?.into_iter().find(|known| known.id == lease);
         let is_theirs = known.is_some_and(|known| {
             known.events.iter().any(|logged| {
                 let makers = logged.event.makers();
@@ -47,7 +47,7 @@ impl UsageVerifier {
     }
 
     pub(crate) async fn anchored_at(&self, proof: &UsageProof) -> anyhow::Result<u64> {
-        match self.0.anchored(proof.account, proof.root).await? {
+        match self.0.history().anchored(proof.account, proof.root).await? {
             Some((_, at)) => Ok(at),
             None => {
                 refuse!("{} has never anchored the root {}", proof.account, proof.root)

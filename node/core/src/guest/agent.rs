@@ -67,7 +67,9 @@ impl Agent {
 
 /// The command that runs a call from the beginning of its input. A shell by itself would read beyond the call's end.
 fn reader_of(call: &str) -> String {
-    format!("sh -c 'eval \"$(dd bs={} count=1 iflag=fullblock 2>/dev/null)\"'", call.len())
+    // Otherwise the shell would evaluate nothing, and succeed.
+    let failure = r#"echo "echo the image has no dd with iflag=fullblock >&2; exit 1""#;
+    format!("sh -c 'eval \"$(dd bs={} count=1 iflag=fullblock 2>/dev/null || {failure})\"'", call.len())
 }
 
 /// The lines of a script that set these variables.
@@ -120,6 +122,14 @@ mod tests {
         let files = fs::read_dir(dir.path().join("agents")).unwrap();
         let texts: Vec<_> = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
         assert!(texts.len() == 2 && !texts.concat().contains("hunter2"), "{texts:?}");
+    }
+
+    #[test]
+    fn a_call_fails_in_an_image_without_dd() {
+        let dir = tempfile::tempdir().unwrap();
+        let without_dd = |call: &str| reader_of(call).replace("(dd ", "(./missing ");
+        let output = run(dir.path(), without_dd, &ECHO.call(&[], &["say", "a"]), "");
+        assert!(!output.status.success() && output.stderr.starts_with(b"the image has no dd"), "{output:?}");
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use sublet_api::confidential::{ApplicationKeys, ConfidentialGroup, KeyRelease};
 use sublet_chain::{Application, Chain, ChainError};
 use sublet_contracts::{Application as Contract, KeyReleases::Recorded};
-use sublet_engine::services::confidential::{SealScope, Sealing, key_holders_of};
 use sublet_infra::specification::WorkerGroup;
+use sublet_trust::confidential::{SealScope, Sealing, key_holders_of};
 
 /// The groups of the newest document that require a `tee`.
 pub async fn confidential_groups(

@@ -54,11 +54,11 @@ pub async fn make(
     };
     let judged = with_arbiter(leases, chain).await?;
     let (started, first) = ids_and_first_block(judged.iter().copied().filter(may_have_run));
-    let penalties = chain.penalties(&started, first, from..until).await?;
+    let penalties = chain.history().penalties(&started, first, from..until).await?;
     let (mut lines, compensations) = lines(leases, &penalties, month);
     let transactions: BTreeSet<B256> = lines.iter().map(|line| line.tx).collect();
     let costs = stream::iter(transactions)
-        .map(|tx| async move { chain.gas_paid(tx).await.map(|paid| (tx, paid)) })
+        .map(|tx| async move { chain.history().gas_paid(tx).await.map(|paid| (tx, paid)) })
         .buffer_unordered(MOST_ASKED);
     let mut costs: HashMap<B256, Option<(Address, u128)>> = costs.try_collect().await?;
     for line in &mut lines {
@@ -96,7 +96,7 @@ pub async fn make(
 async fn with_arbiter<'a>(leases: &'a [LeaseInfo], chain: &Chain) -> Result<Vec<&'a LeaseInfo>, ChainError> {
     let mut judged = Vec::new();
     for part in leases.chunks(LEASES_AT_ONCE) {
-        let seen = chain.judged_leases(part.iter().map(|lease| lease.id).collect()).await?;
+        let seen = chain.uptime().judged_leases(part.iter().map(|lease| lease.id).collect()).await?;
         judged.extend(
             part.iter().zip(seen).filter(|(_, (_, arbiter))| !arbiter.is_zero()).map(|(lease, _)| lease),
         );
@@ -122,8 +122,8 @@ async fn validators(
     }
     let (from, until) = month.bounds();
     let (flows, funds) = (
-        chain.deposit_flows(account, &bought, first, from..until).await?,
-        chain.all_funds_of(account).await?,
+        chain.uptime().deposit_flows(account, &bought, first, from..until).await?,
+        chain.uptime().all_funds_of(account).await?,
     );
     let bill = ValidatorsBill {
         deposited: Amount(flows.deposited),

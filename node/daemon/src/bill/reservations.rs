@@ -17,12 +17,12 @@ pub(super) async fn lines(
     month: Month,
 ) -> Result<Vec<ReservationLine>, ChainError> {
     let ((from, until), mut providers, mut lines) = (month.bounds(), HashMap::new(), Vec::new());
-    for payment in chain.reservation_payments(wallet, from..until).await? {
+    for payment in chain.reservations().reservation_payments(wallet, from..until).await? {
         let provider = match providers.entry(payment.series) {
             Entry::Occupied(known) => *known.get(),
-            Entry::Vacant(new) => {
-                *new.insert(chain.series(payment.series).await?.map(|it| it.provider).unwrap_or_default())
-            }
+            Entry::Vacant(new) => *new.insert(
+                chain.reservations().series(payment.series).await?.map(|it| it.provider).unwrap_or_default(),
+            ),
         };
         let (charge, sign) = match payment.charge {
             Moved::Bought => (ReservationCharge::Bought, -1),
@@ -45,7 +45,7 @@ pub(super) async fn forfeits(
     wallet: Address,
     month: Month,
 ) -> Result<Vec<ReservationLine>, ChainError> {
-    let losses = chain.reservation_losses(wallet, month.bounds().0).await?;
+    let losses = chain.reservations().reservation_losses(wallet, month.bounds().0).await?;
     let burned = losses.into_iter().filter(|loss| loss.burned > 0 && month.has(loss.at));
     let lines = burned.map(|loss| ReservationLine {
         at: loss.at,

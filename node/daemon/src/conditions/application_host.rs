@@ -2,17 +2,17 @@
 
 use alloy_primitives::Address;
 use sublet_api::types::{Condition, Severity};
-use sublet_engine::services::applications::{Applications, Exclusion};
+use sublet_trust::applications::{Applications, Exclusion};
 
 use super::{condition, warning};
 
 pub(super) fn of_application_host(host: &Applications, application: Address) -> Vec<Condition> {
     let mut all = Vec::new();
-    all.extend(host.unfit_host().map(|what| {
+    all.extend(host.fitness.unfit_host().map(|what| {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
-    let (stall, exclusion) = (host.stalled_worker(), host.exclusion());
+    let (stall, exclusion) = (host.fitness.stalled_worker(), host.notices.exclusion());
     // Workers that are down and steps that fail would only be the effects of these.
     let is_explained = !all.is_empty() || stall.is_some() || exclusion == Some(Exclusion::Expelled);
     let remedy = "this node keeps trying; if that lasts, tell the application's manager";
@@ -26,7 +26,7 @@ pub(super) fn of_application_host(host: &Applications, application: Address) -> 
     let remedy = format!("tell the application's manager, or leave: sublet infra leave {application}");
     all.extend(warning("host_unpaid", host.is_host_unpaid().then_some(unpaid), remedy));
     let remedy = format!("to leave before that: sublet infra leave {application}");
-    all.extend(warning("host_notice", host.host_notice(), remedy));
+    all.extend(warning("host_notice", host.notices.host_notice(), remedy));
     all
 }
 

@@ -1,9 +1,9 @@
 //! What keeps a provider from selling.
 
 use sublet_api::types::{Condition, Severity};
-use sublet_engine::{
-    EngineError,
-    provider::{DeclinedAsks, Extent, MARKET_V1, Obstacle, Pause, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
+use sublet_core::EngineError;
+use sublet_provider::{
+    DeclinedAsks, Extent, MARKET_V1, Obstacle, Pause, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED,
 };
 
 use super::condition;
@@ -11,8 +11,8 @@ use super::condition;
 pub(super) fn of_provider(provider: &Provider) -> Result<Vec<Condition>, EngineError> {
     let mut all = of_offers(provider);
     all.extend(provider.pauses()?.iter().map(|(series, pause)| of_pause(*series, pause)));
-    all.extend(provider.obstacles().into_iter().map(of_obstacle));
-    all.extend(provider.declined_asks().into_iter().map(of_declined));
+    all.extend(provider.obstacles.current().into_iter().map(of_obstacle));
+    all.extend(provider.admission.declined_asks().into_iter().map(of_declined));
     Ok(all)
 }
 
@@ -42,7 +42,7 @@ fn of_declined(DeclinedAsks { code, count, remedy }: DeclinedAsks) -> Condition 
 
 fn of_offers(provider: &Provider) -> Vec<Condition> {
     const RETRY: &str = "unless the host was only busy, correct the image or node.toml; a restart of the node tries again at once";
-    let (refusals, mut faults, mut all) = (provider.refusals(), provider.image_faults(), Vec::new());
+    let (refusals, mut faults, mut all) = (provider.offers.refusals(), provider.image_faults(), Vec::new());
     for (series, reason) in refusals {
         let (severity, kind, why, remedy) = match reason {
             TRIAL_BOOT => (Severity::Note, reason, "its images are being tried".to_owned(), "wait"),

@@ -2,8 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::services::gasless::GaslessSettings;
 use sublet_market::amount::{BASE_UNITS_PER_CTK, ctk};
+use sublet_payments::gasless::GaslessSettings;
 
 use super::{
     ChainConfig,

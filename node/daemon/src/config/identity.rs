@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter_hypervisor::{Subnet, fetch_document};
-use sublet_engine::services::credentials::{Documents, Issuers};
 use sublet_identity::MAX_DOCUMENT_BYTES;
+use sublet_trust::credentials::{Documents, Issuers};
 
 /// Where the documents of `did:web` issuers may be fetched from.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +27,7 @@ impl IdentityConfig {
 
 #[async_trait]
 impl Documents for IdentityConfig {
-    async fn fetch(&self, url: &str) -> Result<Vec<u8>, String> {
-        fetch_document(url, &self.allowed_networks, MAX_DOCUMENT_BYTES).await
+    async fn fetch(&self, url: &str) -> std::io::Result<Vec<u8>> {
+        fetch_document(url, &self.allowed_networks, MAX_DOCUMENT_BYTES).await.map_err(std::io::Error::other)
     }
 }

@@ -9,11 +9,9 @@ use std::{
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::{
-    provider::IngressSettings,
-    services::routes::{Domains, RouteSettings},
-};
 use sublet_market::{function::FUNCTIONS, is_host, ports::MAX_PUBLISHED, route};
+use sublet_network::routes::{Domains, RouteSettings};
+use sublet_provider::IngressSettings;
 
 use super::problem::{Problem, number, wrong};
 

@@ -2,8 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::services::resale::ResaleSettings;
 use sublet_market::Traits;
+use sublet_mobility::resale::ResaleSettings;
 
 use super::problem::{Problem, number, wrong};
 

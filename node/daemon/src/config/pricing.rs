@@ -5,8 +5,8 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::provider::{CatalogPricing, FeedSettings};
 use sublet_market::{availability::idle::IdleLimits, pricing::feed::JumpLimits};
+use sublet_provider::{CatalogPricing, FeedSettings};
 
 use super::{
     human,

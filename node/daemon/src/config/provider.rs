@@ -9,9 +9,9 @@ use sublet_adapter_hypervisor::HypervisorSection;
 use sublet_adapter_incus::IncusConfig;
 use sublet_aws_settings::AwsConfig;
 use sublet_base::home::Home;
-use sublet_engine::provider::{PolicySettings, ProviderSettings, TrialBootSettings};
 use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
+use sublet_provider::{PolicySettings, ProviderSettings, TrialBootSettings};
 
 use super::{
     GeneratedOffersConfig, IdleConfig, MarketConfig, PriceFeedConfig, human,

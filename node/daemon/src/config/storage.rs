@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_backup::S3Location;
 use sublet_base::home::{Home, HomeError, files::read_secret};
-use sublet_engine::services::storage::StorageSettings;
+use sublet_volumes::storage::StorageSettings;
 
 /// Every provider may sell storage. With this section, it needs no backend for machines.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

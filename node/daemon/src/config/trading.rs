@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_engine::buyer::BuyerSettings;
+use sublet_buyer::BuyerSettings;
 use sublet_market::{BookLimits, amount::ctk};
 
 use super::{

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use sublet_chain::Version;
-use sublet_engine::services::uptime::Staking;
+use sublet_trust::uptime::Staking;
 
 /// `[validator]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

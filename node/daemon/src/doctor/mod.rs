@@ -14,7 +14,7 @@ use sublet_api::{
     reach::{ReachReport, Reached},
     types::Status,
 };
-use sublet_chain::{ChainError, EndpointSight};
+use sublet_chain::{ChainError, EndpointStatus};
 
 pub use self::endpoint::endpoint;
 pub use self::money::{funds, gas};
@@ -62,7 +62,7 @@ pub fn versions(status: Option<&Status>) -> Finding {
 
 /// The chain, by what each of its endpoints has answered, in their order.
 #[must_use]
-pub fn chain(looks: &[Result<EndpointSight, ChainError>]) -> Finding {
+pub fn chain(looks: &[Result<EndpointStatus, ChainError>]) -> Finding {
     const PART: &str = "chain";
     let failed: Vec<String> =
         looks.iter().filter_map(|look| look.as_ref().err().map(ToString::to_string)).collect();
@@ -73,7 +73,7 @@ pub fn chain(looks: &[Result<EndpointSight, ChainError>]) -> Finding {
     if !failed.is_empty() {
         return Finding::of(PART, Verdict::Warning, failed.join("; "), remedy);
     }
-    let newest = looks.iter().flatten().map(|sight| sight.head.number).max().unwrap_or_default();
+    let newest = looks.iter().flatten().map(|endpoint| endpoint.head.number).max().unwrap_or_default();
     Finding::ok(PART, format!("{} endpoint(s) answer, newest block {newest}", looks.len()))
 }
 
@@ -155,7 +155,7 @@ mod tests {
     fn one_endpoint_that_answers_is_enough_to_go_on() {
         let dead = || Err(ChainError::Unreachable { url: "http://x".into(), reason: "refused".into() });
         let head = sublet_chain::Head { number: 7, hash: alloy_primitives::B256::ZERO, timestamp: 1 };
-        let alive = || Ok(EndpointSight { label: "http://y".into(), head, gas_price_wei: 1 });
+        let alive = || Ok(EndpointStatus { label: "http://y".into(), head, gas_price_wei: 1 });
         assert_eq!(chain(&[alive(), alive()]).verdict, Verdict::Ok);
         assert_eq!(chain(&[dead(), alive()]).verdict, Verdict::Warning);
         let none = chain(&[dead()]);

@@ -92,7 +92,8 @@ impl Faucet {
             ));
         }
         let wei = self.gas_wei.saturating_sub(chain.balances(to).await?.eth);
-        let (own, fee) = (chain.balances(chain.address()).await?, Box::pin(chain.price_of_work(GIFT)).await?);
+        let (own, fee) =
+            (chain.balances(chain.address()).await?, Box::pin(chain.gas().price_of_work(GIFT)).await?);
         if own.wallet < self.tokens || own.eth < wei.saturating_add(fee) {
             let text =
                 format!("the faucet is empty: its operator must send tokens and gas to {}", chain.address());

@@ -14,7 +14,7 @@ use sublet_api::{
     programs::AllowanceInfo,
     types::Amount,
 };
-use sublet_engine::ledger::Allowance;
+use sublet_core::ledger::Allowance;
 use sublet_store::Purchase;
 
 use super::error::{ApiError, Reply};

@@ -30,7 +30,7 @@ pub(super) async fn show(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
 ) -> Reply<ApplicationStatus> {
-    let application = state.core.chain.application(address).await?;
+    let application = state.core.chain.infra().application(address).await?;
     Ok(Json(applications::status(&state.core.chain, &application).await?))
 }
 
@@ -41,7 +41,7 @@ pub(super) async fn vote(
 ) -> Reply<Vec<Transaction>> {
     let (application, proposal) = proposal(&state, address, &body.proposal).await?;
     let order = applications::vote(&application, &proposal, body.choice);
-    Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
+    Ok(Json(transactions(&state.core.chain.infra().carry_out(&order).await?)))
 }
 
 pub(super) async fn execute(
@@ -53,11 +53,11 @@ pub(super) async fn execute(
     let (order, _) = applications::carry_out(&application, proposal, now).ok_or_else(|| {
         ApiError::invalid(format!("the proposal is {now}: only one that has won can be carried out"))
     })?;
-    Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
+    Ok(Json(transactions(&state.core.chain.infra().carry_out(&order).await?)))
 }
 
 async fn proposal(state: &ApiState, address: Address, id: &str) -> Result<(Application, Proposal), ApiError> {
-    let application = state.core.chain.application(address).await?;
+    let application = state.core.chain.infra().application(address).await?;
     let found = application.proposals().await?.into_iter().find(|one| applications::shown_id(one.id) == id);
     let proposal = found
         .ok_or_else(|| ApiError::not_found(format!("there is no proposal {id}: see its application")))?;

@@ -14,7 +14,7 @@ use sublet_api::{
     },
 };
 use sublet_base::phase::BuyerPhase;
-use sublet_engine::buyer::{BidCosts, NewBid};
+use sublet_buyer::{BidCosts, NewBid};
 use sublet_infra::user_data;
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
@@ -51,9 +51,9 @@ pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) ->
     let explanation = matches!(purchase.phase, BuyerPhase::Seeking | BuyerPhase::Expired).then(|| {
         // An expired bid is explained as of its last moment: why nobody took it, not that it is late.
         let at = state.core.now().min(purchase.bid.order.valid_until.saturating_sub(1));
-        state.buyer.explain(&purchase, at)
+        state.buyer.candidates.explain(&purchase, at)
     });
-    let hopeless = purchase.phase == BuyerPhase::Seeking && state.buyer.is_hopeless(&purchase);
+    let hopeless = purchase.phase == BuyerPhase::Seeking && state.buyer.candidates.is_hopeless(&purchase);
     let has_access = purchase.access.is_some();
     let waits_for = if has_access { state.buyer.waits_for(&purchase)?.map(str::to_owned) } else { None };
     let mut bid = full(purchase, explanation.as_ref());
@@ -81,13 +81,13 @@ pub(super) async fn create(
             to_its_end(Box::pin(async move { state.services.allowances.post_bid(&allowance, new).await }))
                 .await?
         }
-        None => state.buyer.post_bid(new).await?,
+        None => state.buyer.bids.post_bid(new).await?,
     };
     Ok(Json(info(purchase, Some(&explanation))))
 }
 
 pub(super) async fn check(State(state): State<ApiState>, BidBody(body): BidBody) -> Reply<FullBidCheck> {
-    Ok(Json(checked(state.buyer.check_bid(&new(body)?).await?)))
+    Ok(Json(checked(state.buyer.bids.check_bid(&new(body)?).await?)))
 }
 
 pub(super) fn checked(BidCosts { missing, validators_deposit, warnings }: BidCosts) -> FullBidCheck {
@@ -105,7 +105,7 @@ pub(super) fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {
 }
 
 pub(super) async fn cancel(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<CancelledBid> {
-    let may_be_settled_until = state.buyer.cancel_bid(id)?;
+    let may_be_settled_until = state.buyer.endings.cancel_bid(id)?;
     Ok(Json(CancelledBid { id, cancelled: true, may_be_settled_until }))
 }
 

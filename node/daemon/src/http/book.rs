@@ -2,7 +2,8 @@
 
 use axum::{Json, extract::State};
 use sublet_api::types::{Amount, BookDigest, PriceInfo};
-use sublet_engine::{prices::Price, quoter::Quoter};
+use sublet_buyer::quoter::Quoter;
+use sublet_core::prices::Price;
 use sublet_infra::quote::{QuoteInfo, QuoteRequest};
 use sublet_market::Book;
 
@@ -10,7 +11,7 @@ use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
 pub(super) async fn digest(State(state): State<ApiState>) -> Json<BookDigest> {
-    Json(digest_of(&state.core.market.book()))
+    Json(digest_of(&state.core.book.lock()))
 }
 
 pub(super) fn digest_of(book: &Book) -> BookDigest {

@@ -14,6 +14,6 @@ pub(super) async fn acknowledge(
     State(state): State<ApiState>,
     Json(body): Json<Acknowledge>,
 ) -> Reply<Vec<Condition>> {
-    let closed = state.core.store.acknowledge(body.subject.as_deref())?;
+    let closed = state.core.store.incidents().acknowledge(body.subject.as_deref())?;
     Ok(Json(closed.into_iter().map(conditions::of_incident).collect()))
 }

@@ -69,5 +69,5 @@ async fn draft(State(state): State<ApiState>, Json(body): Json<NewLaunchDraft>) 
 
 async fn keys(State(state): State<ApiState>, Path(address): Path<Address>) -> Reply<ApplicationKeys> {
     let chain = &state.core.chain;
-    Ok(Json(applications::keys(chain, &chain.application(address).await?).await?))
+    Ok(Json(applications::keys(chain, &chain.infra().application(address).await?).await?))
 }

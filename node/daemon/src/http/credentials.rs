@@ -12,12 +12,10 @@ use sublet_api::{
         Revoked,
     },
 };
-use sublet_engine::{
-    EngineError,
-    services::credentials::{NewCredential, error::CredentialError},
-};
+use sublet_core::EngineError;
 use sublet_identity::{Credential, Did, Reference, WebKeys, issuer_name};
 use sublet_store::HeldCredential;
+use sublet_trust::credentials::{NewCredential, error::CredentialError};
 
 use super::{
     error::{ApiError, Reply},

@@ -15,10 +15,10 @@ use sublet_api::{
     pricing::with_rate_if_needed,
     types::{Amount, Scope},
 };
-use sublet_engine::services::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
 use sublet_infra::{Change, ReadOptions, Reading, Template, quote::WarningKind};
 use sublet_market::pricing::DollarRate;
 use sublet_store::Note;
+use sublet_workloads::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
 
 use super::{
     access::Caller,

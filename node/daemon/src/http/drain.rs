@@ -5,14 +5,14 @@ use sublet_api::{
     extras::{FullDrain, Obligation},
     types::{Drain, RemainingMachine},
 };
-use sublet_engine::provider::Obligations;
+use sublet_provider::Obligations;
 
 use super::error::Reply;
 use crate::{state::ApiState, text::time};
 
 pub(super) async fn show(State(state): State<ApiState>) -> Reply<FullDrain> {
     let provider = state.require_provider()?;
-    let remaining = provider.remaining()?;
+    let remaining = provider.drain.remaining()?;
     let waits =
         remaining.iter().filter(|one| one.waits_until > 0).map(|one| (one.lease, one.waits_until)).collect();
     let machines = remaining.into_iter().map(|machine| RemainingMachine {
@@ -57,13 +57,13 @@ fn describe(
 }
 
 pub(super) async fn begin(State(state): State<ApiState>) -> Reply<FullDrain> {
-    state.require_provider()?.announce_maintenance(true)?;
+    state.require_provider()?.drain.announce_maintenance(true)?;
     state.require_provider()?.set_draining(true)?;
     show(State(state)).await
 }
 
 pub(super) async fn end(State(state): State<ApiState>) -> Reply<FullDrain> {
     state.require_provider()?.set_draining(false)?;
-    state.require_provider()?.announce_maintenance(false)?;
+    state.require_provider()?.drain.announce_maintenance(false)?;
     show(State(state)).await
 }

@@ -7,7 +7,7 @@ use axum::{
 };
 use sublet_api::types::{Amount, EndCost, Role};
 use sublet_chain::{LeaseView, is_market_v1};
-use sublet_engine::{EngineError, error::LeaseError};
+use sublet_core::{EngineError, error::LeaseError};
 use sublet_market::{
     LeaseState,
     lease::{self, Action, Lease, Params, Party},
@@ -29,7 +29,7 @@ async fn look(state: &ApiState, id: B256, ending: Ending) -> Reply<EndCost> {
     let core = &state.core;
     let view = core.chain.lease(id).await?;
     // Before its machine runs, the node notes the wish and closes the lease when it can.
-    if ending == Ending::Close && view.state != LeaseState::Active && state.buyer.is_taken(id)? {
+    if ending == Ending::Close && view.state != LeaseState::Active && state.buyer.purchases.is_taken(id)? {
         return Ok(Json(EndCost { call: "close".into(), ..EndCost::default() }));
     }
     if view.state != LeaseState::None && ![view.buyer, view.provider].contains(&core.account.maker()) {

@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use sublet_api::types::{ErrorBody, Problem};
-use sublet_engine::{EngineError, error::Kind};
+use sublet_core::{EngineError, error::Kind};
 
 /// The content type of errors.
 pub(super) const PROBLEM: &str = "application/problem+json";

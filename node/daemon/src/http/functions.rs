@@ -12,9 +12,9 @@ use sublet_api::{
     },
     types::Amount,
 };
-use sublet_engine::services::functions::{FunctionStatus, NewFunction};
 use sublet_infra::Budget;
 use sublet_store::{ChainLease, FunctionSettings};
+use sublet_workloads::functions::{FunctionStatus, NewFunction};
 
 use super::{
     addresses, bids,

@@ -9,7 +9,7 @@ use sublet_api::types::{
     Amount, GrantInfo, HoldingInfo, LeaseInfo, LoginInfo, NewCouncil, NewGrant, OrganisationInfo, Role,
     SetMember,
 };
-use sublet_chain::{Grant, GrantLog, Holding};
+use sublet_chain::{Call, Grant, GrantLog, Holding};
 use sublet_market::Login;
 use sublet_store::ChainLease;
 
@@ -37,12 +37,12 @@ fn infos(state: &ApiState, logs: Vec<GrantLog>) -> Json<Vec<GrantInfo>> {
 }
 
 pub(super) async fn of_lease(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<GrantInfo>> {
-    let logs = state.core.chain.grants_on(id).await?;
+    let logs = state.core.chain.access().grants_on(id).await?;
     Ok(infos(&state, logs))
 }
 
 pub(super) async fn to_us(State(state): State<ApiState>) -> Reply<Vec<GrantInfo>> {
-    let logs = state.core.chain.grants_to(state.core.account.maker()).await?;
+    let logs = state.core.chain.access().grants_to(state.core.account.maker()).await?;
     Ok(infos(&state, logs))
 }
 
@@ -54,7 +54,8 @@ pub(super) async fn add(
     let NewGrant { account, roles, seconds, holding } = body;
     let until = seconds.map_or(0, |seconds| state.core.now().saturating_add(u64::from(seconds)));
     let holding = holding.map(|one| Holding { token: one.token, at_least: U256::from(one.at_least.0) });
-    state.services.grants.grant_roles(id, account, Grant { roles, until, holding }).await?;
+    let call = Call::Grant { lease: id, account, grant: Grant { roles, until, holding } };
+    state.core.account.execute(call).await?;
     of_lease(State(state), Path(id)).await
 }
 
@@ -62,7 +63,7 @@ pub(super) async fn revoke(
     State(state): State<ApiState>,
     Path((id, address)): Path<(B256, Address)>,
 ) -> Reply<Vec<GrantInfo>> {
-    state.services.grants.revoke_roles(id, address).await?;
+    state.core.account.execute(Call::Revoke { lease: id, account: address }).await?;
     of_lease(State(state), Path(id)).await
 }
 
@@ -79,7 +80,7 @@ impl ApiState {
 
     /// Another's lease on which this account has roles.
     pub(super) async fn granted_lease(&self, id: B256) -> Result<Option<LeaseInfo>, ApiError> {
-        let Some((lease, roles)) = self.buyer.lease_of_another(id).await? else { return Ok(None) };
+        let Some((lease, roles)) = self.buyer.tunnels.others.lease(id).await? else { return Ok(None) };
         let info = leases::info(&self.records(), lease)?;
         // Whoever has a role is on the buyer's side.
         Ok(Some(LeaseInfo { role: Role::Buyer, granted: Some(roles), ..info }))
@@ -87,27 +88,27 @@ impl ApiState {
 }
 
 async fn organisation(state: &ApiState, organisation: Address) -> Result<OrganisationInfo, ApiError> {
-    let (owner, members) = state.core.chain.organisation(organisation).await?;
+    let (owner, members) = state.core.chain.access().organisation(organisation).await?;
     if owner == Address::ZERO {
         let text = format!(
             "{organisation} is no organisation: see `sublet org list`, or make one with `sublet org create`"
         );
         return Err(ApiError::not_found(text));
     }
-    let (signers, needed) = state.core.chain.council_signers(organisation).await?;
+    let (signers, needed) = state.core.chain.access().council_signers(organisation).await?;
     Ok(OrganisationInfo { organisation, owner, members, signers, needed })
 }
 
 pub(super) async fn organisations(State(state): State<ApiState>) -> Reply<Vec<OrganisationInfo>> {
     let mut all = Vec::new();
-    for (made, _) in state.core.chain.organisations_of(state.core.account.key()).await? {
+    for (made, _) in state.core.chain.access().organisations_of(state.core.account.key()).await? {
         all.push(organisation(&state, made).await?);
     }
     Ok(Json(all))
 }
 
 pub(super) async fn create_organisation(State(state): State<ApiState>) -> Reply<OrganisationInfo> {
-    let made = state.services.grants.create_organisation().await?;
+    let made = state.services.grants.create_organisation(Call::CreateOrganisation).await?;
     Ok(Json(organisation(&state, made).await?))
 }
 
@@ -115,7 +116,7 @@ pub(super) async fn create_council(
     State(state): State<ApiState>,
     Json(NewCouncil { signers, needed }): Json<NewCouncil>,
 ) -> Reply<OrganisationInfo> {
-    let made = state.services.grants.create_council(signers, needed).await?;
+    let made = state.services.grants.create_organisation(Call::CreateCouncil { signers, needed }).await?;
     Ok(Json(organisation(&state, made).await?))
 }
 
@@ -124,7 +125,8 @@ pub(super) async fn agree(
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
 ) -> Reply<OrganisationInfo> {
-    state.services.grants.agree(address, body.account, body.member).await?;
+    let call = Call::Agree { council: address, member: body.account, agrees: body.member };
+    state.core.account.execute(call).await?;
     Ok(Json(organisation(&state, address).await?))
 }
 
@@ -140,10 +142,11 @@ pub(super) async fn set_member(
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
 ) -> Reply<OrganisationInfo> {
-    state.services.grants.set_member(address, body.account, body.member).await?;
+    let call = Call::SetMember { organisation: address, member: body.account, is_member: body.member };
+    state.core.account.execute(call).await?;
     Ok(Json(organisation(&state, address).await?))
 }
 
 pub(super) async fn audit(State(state): State<ApiState>, Path(number): Path<u64>) -> Reply<Vec<String>> {
-    Ok(Json(state.core.store.audit_lines(number, MOST_LINES)?))
+    Ok(Json(state.core.store.audit().lines(number, MOST_LINES)?))
 }

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use axum::{Json, extract::State};
 use futures::future::join_all;
 use sublet_base::wall;
-use sublet_chain::{Deployment, GasSchedule, look_at_endpoint};
+use sublet_chain::{Deployment, GasSchedule, poll_endpoint};
 
 use super::{
     error::{ApiError, Reply},
@@ -23,13 +23,13 @@ pub(super) async fn show(State(state): State<ApiState>) -> Reply<Vec<Finding>> {
     let config = &state.config;
     let deployment = Deployment::read(&config.chain.deployment).map_err(ApiError::invalid)?;
     let urls = config.chain.rpc_urls().into_iter();
-    let looks = join_all(urls.map(|url| look_at_endpoint(url, &deployment, ANSWER_WITHIN))).await;
+    let looks = join_all(urls.map(|url| poll_endpoint(url, &deployment, ANSWER_WITHIN))).await;
     let mut found = vec![doctor::chain(&looks)];
     let sells = config.provider.is_some();
-    if let Some(best) = looks.iter().flatten().max_by_key(|sight| sight.head.number) {
+    if let Some(best) = looks.iter().flatten().max_by_key(|endpoint| endpoint.head.number) {
         let Json(money) = wallet::show(State(state.clone())).await?;
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
-        let schedule = Box::pin(state.core.chain.gas_schedule()).await.unwrap_or(GasSchedule::PRAGUE);
+        let schedule = Box::pin(state.core.chain.gas().schedule()).await.unwrap_or(GasSchedule::PRAGUE);
         found.extend([doctor::gas(&money, best.gas_price_wei, schedule), doctor::funds(&money, sells)]);
     }
     let Json(status) = status(State(state.clone())).await?;

@@ -11,11 +11,9 @@ use sublet_api::{
     },
     types::{Amount, Scope},
 };
-use sublet_engine::{
-    EngineError,
-    services::jobs::{JobStatus, JobViews, NewJob, Retry},
-};
+use sublet_core::EngineError;
 use sublet_store::{Job, JobCommand, JobHalt, JobLimits, JobShare, JobTask, ProviderFault, TaskState};
+use sublet_workloads::jobs::{JobStatus, JobViews, NewJob, Retry};
 
 use super::{
     access::Caller,

@@ -1,6 +1,6 @@
 //! Starts containers, Compose projects and jobs from requests that name nothing of this host.
 
-use std::{collections::BTreeMap, fmt::Display, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use axum::{Extension, Json, extract::State, http::StatusCode};
 use sublet_api::{
@@ -12,13 +12,13 @@ use sublet_api::{
     workloads::{WorkloadKind, WorkloadRequest},
 };
 use sublet_base::{home::Home, ssh::shell_words};
-use sublet_engine::services::workloads::upload::Upload;
 use sublet_infra::{
     Budget, Restart,
     container::{self, Container, Contents, Demands, Project, Workload},
 };
 use sublet_market::route::check_domain;
 use sublet_store::Deployment;
+use sublet_workloads::containers::upload::Upload;
 
 use super::{access::Caller, deployments, error::ApiError, jobs, workloads};
 use crate::state::ApiState;
@@ -26,16 +26,12 @@ use crate::state::ApiState;
 /// The names and texts of a bundle's files.
 type Files = Vec<(&'static str, String)>;
 
-fn invalid(error: impl Display) -> ApiError {
-    ApiError::invalid(&error.to_string())
-}
-
 pub(super) async fn workload(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Json(body): Json<WorkloadLaunch>,
 ) -> Result<Json<LaunchInfo>, ApiError> {
-    container::check_name(&body.name).map_err(invalid)?;
+    container::check_name(&body.name).map_err(ApiError::invalid)?;
     // A launch never updates a Compose project.
     if state.core.store.get::<Deployment>(body.name.as_bytes())?.is_some() {
         let why = format!("the name {} is in use: choose another, or end that one first", body.name);
@@ -63,10 +59,12 @@ pub(super) async fn workload(
 fn draft(body: &WorkloadLaunch) -> Result<(WorkloadRequest, LaunchInfo, Files), ApiError> {
     let (kind, mut contents, files) = contents(body)?;
     for domain in &body.domains {
-        check_domain(&domain.name).map_err(invalid)?;
+        check_domain(&domain.name).map_err(ApiError::invalid)?;
         if !contents.ports.open.tcp.contains(&domain.port) {
             let (name, port) = (&domain.name, domain.port);
-            return Err(invalid(format!("{name} is for port {port}, which is not published: publish it")));
+            return Err(ApiError::invalid(format!(
+                "{name} is for port {port}, which is not published: publish it"
+            )));
         }
         contents.ports.http.insert(domain.port);
     }
@@ -94,7 +92,7 @@ fn contents(body: &WorkloadLaunch) -> Result<(WorkloadKind, Contents, Files), Ap
                 restart: given.restart.as_deref(),
                 has_gpus: body.machine.unit.gpus > 0,
             };
-            let (arguments, contents) = wanted.arguments().map_err(invalid)?;
+            let (arguments, contents) = wanted.arguments().map_err(ApiError::invalid)?;
             let start =
                 container::container_script(&body.name, &shell_words(&arguments), &contents.volumes, true);
             let start = Demands::default().set_up(&contents.ports) + &start;
@@ -102,24 +100,25 @@ fn contents(body: &WorkloadLaunch) -> Result<(WorkloadKind, Contents, Files), Ap
         }
         (None, Some(text)) => {
             let Project { model, contents } =
-                Project::read(text, &body.name, &body.variables).map_err(invalid)?;
+                Project::read(text, &body.name, &body.variables).map_err(ApiError::invalid)?;
             let start = demands(&model, body)?.set_up(&contents.ports)
                 + &container::compose_script(&contents.volumes, "");
             Ok((WorkloadKind::Compose, contents, vec![("start", start), ("compose.json", model.to_string())]))
         }
-        _ => Err(invalid("give either container or compose")),
+        _ => Err(ApiError::invalid("give either container or compose")),
     }
 }
 
 /// Refuses a project that the requested machine cannot run.
 fn demands(model: &serde_json::Value, body: &WorkloadLaunch) -> Result<Demands, ApiError> {
-    let demands = Demands::of(model, container::platform(body.machine.traits.iter())).map_err(invalid)?;
+    let demands =
+        Demands::of(model, container::platform(body.machine.traits.iter())).map_err(ApiError::invalid)?;
     let (Demands { vcpus, gpus, .. }, unit) = (&demands, body.machine.unit);
     if let Some(absent) = demands.absent.first() {
-        return Err(invalid(absent));
+        return Err(ApiError::invalid(absent));
     }
     if *vcpus > unit.vcpus || *gpus > unit.gpus {
-        return Err(invalid(format!(
+        return Err(ApiError::invalid(format!(
             "the services need {vcpus} vCPUs and {gpus} GPUs: choose a machine that has them"
         )));
     }
@@ -147,7 +146,9 @@ pub(super) async fn job(
 ) -> Result<Json<JobInfo>, ApiError> {
     let JobLaunch { name, command, range, lines, budget, machine, options, .. } = body;
     if options.bundle.is_some() || !options.shared.is_empty() {
-        return Err(invalid("this request takes no bundle: share files with `sublet job run --share`"));
+        return Err(ApiError::invalid(
+            "this request takes no bundle: share files with `sublet job run --share`",
+        ));
     }
     let all = tasks_of(range.as_deref(), lines.as_deref())?;
     let out = results_folder(&state.home, &name)?.display().to_string();
@@ -157,16 +158,18 @@ pub(super) async fn job(
 }
 
 fn tasks_of(range: Option<&str>, lines: Option<&str>) -> Result<Vec<TaskRequest>, ApiError> {
-    let numbers = range.map(TaskRange::parse).transpose().map_err(invalid)?.as_ref().map(TaskRange::tasks);
+    let numbers =
+        range.map(TaskRange::parse).transpose().map_err(ApiError::invalid)?.as_ref().map(TaskRange::tasks);
     let copies = numbers.as_ref().map_or(1, Vec::len);
-    let lines = lines.map(|text| tasks::of_lines_checked(text, copies)).transpose().map_err(invalid)?;
-    tasks::combine(numbers.into_iter().chain(lines).collect()).map_err(invalid)
+    let lines =
+        lines.map(|text| tasks::of_lines_checked(text, copies)).transpose().map_err(ApiError::invalid)?;
+    tasks::combine(numbers.into_iter().chain(lines).collect()).map_err(ApiError::invalid)
 }
 
 /// `HOME-results/NAME`. It is beside the home, because what providers send is never unpacked among the keys.
 fn results_folder(home: &Home, name: &str) -> Result<PathBuf, ApiError> {
     if name.is_empty() || !name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
-        return Err(invalid("name the job with lower-case letters, digits and hyphens"));
+        return Err(ApiError::invalid("name the job with lower-case letters, digits and hyphens"));
     }
     let mut folder = home.path().canonicalize().map_err(|error| ApiError::internal(&error))?.into_os_string();
     folder.push("-results");

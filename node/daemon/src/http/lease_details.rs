@@ -7,9 +7,9 @@ use sublet_api::{
     providers::short_name,
     types::{LeaseInfo, Role},
 };
-use sublet_engine::services::confidential::{Attestation, launch_of};
 use sublet_market::{Traits, interruptible::notice_of};
 use sublet_store::{LeaseEnd, Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_trust::confidential::{Attestation, launch_of};
 
 use crate::notices;
 

@@ -29,10 +29,10 @@ pub async fn read(
     mut known: Vec<MarketEvent>,
 ) -> Result<Option<LeaseTotal>, ChainError> {
     if !known.iter().any(|event| matches!(event, MarketEvent::LeaseActivated { .. })) {
-        let histories = chain.lease_histories(vec![id]).await?.into_iter();
+        let histories = chain.history().lease_histories(vec![id]).await?.into_iter();
         known = histories.flat_map(|history| history.events).map(|logged| logged.event).collect();
     } else if total(&known).is_none() {
-        known.extend(chain.newest_events(id).await?);
+        known.extend(chain.history().newest_events(id).await?);
     }
     Ok(total(&known))
 }

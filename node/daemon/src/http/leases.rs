@@ -15,16 +15,14 @@ use sublet_api::{
         LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
     },
 };
-use sublet_engine::{
-    EngineError,
-    buyer::{Ended, fund::ending_in},
-    error::LeaseError,
-    services::{Services, uptime::FoundSlot, usage::inside::counters_of},
-};
+use sublet_buyer::{Ended, fund::ending_in};
+use sublet_core::{EngineError, error::LeaseError};
+use sublet_engine::Services;
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, bounds, shard::regions_of, sla::Uptime,
 };
 use sublet_store::{ChainLease, Ending, Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_trust::{uptime::FoundSlot, usage::inside::counters_of};
 
 use super::{
     allowances::Capped,
@@ -157,7 +155,7 @@ pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) ->
 pub(super) async fn current(state: &ApiState, id: B256) -> Result<LeaseInfo, ApiError> {
     let mut lease = match state.records().one(id)? {
         Some(lease) => lease,
-        None if state.buyer.is_taken(id).unwrap_or(false) => {
+        None if state.buyer.purchases.is_taken(id).unwrap_or(false) => {
             return Err(ApiError::not_found(format!(
                 "the lease {id} is not confirmed on chain yet: see `sublet bid show {id}`, and ask again in a moment"
             )));
@@ -173,9 +171,9 @@ pub(super) async fn console(State(state): State<ApiState>, Path(id): Path<B256>)
         return Ok(Json(Console { lines: state.services.grants.console_of_another(id).await? }));
     }
     let lines = match role(&state, id)? {
-        Role::Buyer => state.buyer.console(id).await?,
+        Role::Buyer => state.buyer.purchases.console(id).await?,
         Role::Provider => match state.core.store.find::<Promise>(id.as_slice())? {
-            Some(promise) => state.require_provider()?.console_of(&promise).await,
+            Some(promise) => state.require_provider()?.machines.console_of(&promise).await,
             None => return Err(unknown(id)),
         },
     };
@@ -218,7 +216,7 @@ pub(super) async fn isolate(
     Json(body): Json<Isolation>,
 ) -> Reply<Isolation> {
     require_role(&state, id, Role::Provider, "only the provider of a lease can cut its machine off")?;
-    state.require_provider()?.isolate(id, body.isolated).await?;
+    state.require_provider()?.isolation.isolate(id, body.isolated).await?;
     Ok(Json(body))
 }
 
@@ -228,16 +226,16 @@ pub(super) async fn revive(
     Json(body): Json<Revive>,
 ) -> Reply<BidInfo> {
     require_role(&state, id, Role::Buyer, "only the buyer of a lease can revive it")?;
-    let (purchase, explanation) = state.buyer.revive(id, body.duration, body.max_rate).await?;
+    let (purchase, explanation) = state.buyer.bids.revive(id, body.duration, body.max_rate).await?;
     Ok(Json(super::bids::info(purchase, Some(&explanation))))
 }
 
 pub(super) async fn close(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<EndedLease> {
     // A lease that was settled a moment ago is not in the store yet.
-    if state.buyer.is_taken(id)? || role(&state, id)? == Role::Buyer {
+    if state.buyer.purchases.is_taken(id)? || role(&state, id)? == Role::Buyer {
         return end(&state, id, Ending::Close).await;
     }
-    let report = state.require_provider()?.close(id).await?;
+    let report = state.require_provider()?.steps.close(id).await?;
     Ok(Json(EndedLease::Sent(transaction(&report.call, &report))))
 }
 
@@ -247,7 +245,7 @@ async fn end(state: &ApiState, id: B256, ending: Ending) -> Reply<EndedLease> {
         Ending::Close => "close",
         Ending::Reject => "reject",
     };
-    Ok(Json(match state.buyer.end(id, ending).await? {
+    Ok(Json(match state.buyer.endings.end(id, ending).await? {
         Ended::Sent(report) => EndedLease::Sent(transaction(call, &report)),
         Ended::Queued => EndedLease::Queued { queued: id },
     }))
@@ -276,9 +274,9 @@ pub(super) async fn top_up(
         return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));
     }
     require_role(&state, id, Role::Buyer, "only the buyer can top up a lease")?;
-    let sent = state.buyer.top_up(id, body.seconds).await;
+    let sent = state.buyer.funding.top_up(None, id, body.seconds).await;
     if matches!(sent, Err(EngineError::Lease(LeaseError::TopUpNotRunning { .. }))) {
-        state.buyer.refuse_unstarted(id).await?;
+        state.buyer.purchases.refuse_unstarted(id).await?;
     }
     Ok(Json(transaction("topUp", &sent?)))
 }

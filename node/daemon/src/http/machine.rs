@@ -9,8 +9,8 @@ use sublet_api::{
     extras::{FullBidCheck, MigrateOptions},
     types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder},
 };
-use sublet_engine::services::migration::MigrationTerms;
 use sublet_market::{Snapshot, SnapshotAction};
+use sublet_mobility::migration::MigrationTerms;
 
 use super::{bids, error::Reply, leases};
 use crate::state::ApiState;

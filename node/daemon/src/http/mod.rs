@@ -150,9 +150,9 @@ fn engine_routes(state: ApiState) -> Routes {
 /// them all day. Only browsers send `Sec-Fetch-Dest`.
 async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Next) -> Response {
     if !request.method().is_safe() {
-        state.core.chain.wake().await;
+        state.core.chain.tempo().wake().await;
     } else if !request.headers().contains_key("sec-fetch-dest") {
-        state.core.chain.refresh().await;
+        state.core.chain.tempo().refresh().await;
     }
     next.run(request).await
 }
@@ -195,7 +195,7 @@ async fn status(State(state): State<ApiState>) -> Reply<Status> {
     let core = &state.core;
     let p2p = core.p2p.status().await.map_err(ApiError::internal)?;
     let book = {
-        let book = core.market.book();
+        let book = core.book.lock();
         BookSize { offers: book.offer_count(), bids: book.bid_count() }
     };
     let deployment = core.chain.deployment();

@@ -5,7 +5,7 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::nets::{CreateNet, DeletedNet, NetInfo, NetMachine};
-use sublet_engine::services::nets::Member;
+use sublet_network::nets::Member;
 use sublet_store::Net;
 
 use super::error::Reply;

@@ -84,9 +84,9 @@ fn all(state: &ApiState, with_taken: bool) -> Result<Vec<OfferInfo>, ApiError> {
     let core = &state.core;
     let mine = core.account.maker();
     let uptimes = state.services.uptime.uptimes()?;
-    let refusals = state.provider.as_ref().map(|p| p.refusals()).unwrap_or_default();
+    let refusals = state.provider.as_ref().map(|provider| provider.offers.refusals()).unwrap_or_default();
     let mut offers: Vec<OfferInfo> = {
-        let book = core.market.book();
+        let book = core.book.lock();
         let taken = book.taken().filter(|(_, signed)| with_taken && signed.order.provider != mine);
         book.offers()
             .filter(|(_, signed)| signed.order.units > 0)
@@ -133,7 +133,7 @@ pub(super) async fn create(
 ) -> Result<Response, ApiError> {
     let provider = state.require_provider()?;
     check_policy(body.terms.price_per_second != 0, body.policy.as_ref())?;
-    answer(&state, &provider.post_offer(body.terms, body.policy.unwrap_or_default()).await?)
+    answer(&state, &provider.offers.post(body.terms, body.policy.unwrap_or_default()).await?)
 }
 
 pub(super) async fn change(
@@ -143,7 +143,7 @@ pub(super) async fn change(
 ) -> Result<Response, ApiError> {
     let provider = state.require_provider()?;
     check_policy(body.price_per_second.is_some(), body.policy.as_ref())?;
-    let changed = provider.change_offer(number(&series)?, body.price_per_second, body.units, body.policy);
+    let changed = provider.offers.change(number(&series)?, body.price_per_second, body.units, body.policy);
     answer(&state, &changed.await?)
 }
 
@@ -151,11 +151,11 @@ pub(super) async fn change(
 pub(super) async fn try_one(State(state): State<ApiState>, Path(series): Path<String>) -> Reply<TrialInfo> {
     let series = number(&series)?;
     let digest = {
-        let book = state.core.market.book();
+        let book = state.core.book.lock();
         book.offers().find(|(_, signed)| signed.order.series == series).map(|(digest, _)| digest)
     };
     let no_such = || ApiError::not_found("there is no such offer in the book: see `sublet offer list`");
-    let tried = state.buyer.try_offer(digest.ok_or_else(no_such)?).await?;
+    let tried = state.buyer.connections.try_offer(digest.ok_or_else(no_such)?).await?;
     Ok(Json(TrialInfo {
         proven: tried.missing.is_none(),
         missing: tried.missing,
@@ -169,7 +169,7 @@ pub(super) async fn try_one(State(state): State<ApiState>, Path(series): Path<St
 
 /// What this node lets, and how buyers were answered.
 pub(super) async fn selling(State(state): State<ApiState>) -> Reply<Selling> {
-    let (capacity, held) = state.require_provider()?.capacity().await?;
+    let (capacity, held) = state.require_provider()?.capacity.total_and_held().await?;
     Ok(Json(Selling { capacity, held, asks: state.core.counters.asks() }))
 }
 
@@ -178,7 +178,7 @@ pub(super) async fn cancel(
     Path(series): Path<String>,
 ) -> Reply<CancelledOffer> {
     let number = number(&series)?;
-    state.require_provider()?.cancel_offer(number)?;
+    state.require_provider()?.offers.cancel(number)?;
     Ok(Json(CancelledOffer { series: series_name(number), cancelled: true }))
 }
 

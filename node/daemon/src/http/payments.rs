@@ -35,7 +35,7 @@ async fn relay_fee(State(state): State<ApiState>) -> Reply<RelayFee> {
 }
 
 async fn held(State(state): State<ApiState>) -> Reply<HeldVoucher> {
-    let voucher = match state.core.held_voucher().await? {
+    let voucher = match state.core.account.held_voucher().await? {
         Some(voucher) => Some(VoucherInfo::new(voucher, time_after_reading(&state).await?)),
         None => None,
     };

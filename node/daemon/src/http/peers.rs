@@ -13,7 +13,7 @@ pub(super) async fn history(State(state): State<ApiState>) -> Json<Vec<PartnerIn
         let provider = state.provider.as_ref().filter(|_| partner.role == Role::Buyer);
         PartnerInfo {
             asked_later: partner.role == Role::Provider && partners.is_asked_later(account, node, now),
-            declined_until: provider.map_or(0, |provider| provider.declined_until(account, node)),
+            declined_until: provider.map_or(0, |provider| provider.admission.declined_until(account, node)),
             partner,
         }
     };

@@ -19,7 +19,7 @@ fn info(given: GivenTicket) -> TicketInfo {
 }
 
 pub(super) async fn tickets(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<TicketInfo>> {
-    Ok(Json(state.buyer.tickets(id)?.into_iter().map(info).collect()))
+    Ok(Json(state.buyer.ports.tickets(id)?.into_iter().map(info).collect()))
 }
 
 pub(super) async fn share(
@@ -27,7 +27,7 @@ pub(super) async fn share(
     Path(id): Path<B256>,
     Json(body): Json<NewTicket>,
 ) -> Reply<TicketInfo> {
-    Ok(Json(info(state.buyer.share(id, body.port, body.to, body.seconds).await?)))
+    Ok(Json(info(state.buyer.ports.share(id, body.port, body.to, body.seconds).await?)))
 }
 
 pub(super) async fn unshare(
@@ -36,7 +36,7 @@ pub(super) async fn unshare(
 ) -> Reply<Vec<TicketInfo>> {
     let number = u64::from_str_radix(&ticket, 16)
         .map_err(|_| ApiError::invalid("a ticket's id is 16 hexadecimal digits, as the list shows it"))?;
-    state.buyer.unshare(id, number).await?;
+    state.buyer.ports.unshare(id, number).await?;
     tickets(State(state), Path(id)).await
 }
 
@@ -56,7 +56,7 @@ pub(super) async fn published(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
 ) -> Reply<Vec<PublishedPort>> {
-    Ok(Json(state.buyer.publish(id, PortAction::List).await?))
+    Ok(Json(state.buyer.ports.publish(id, PortAction::List).await?))
 }
 
 pub(super) async fn publish(
@@ -64,12 +64,14 @@ pub(super) async fn publish(
     Path(id): Path<B256>,
     Json(body): Json<PublishPort>,
 ) -> Reply<Vec<PublishedPort>> {
-    Ok(Json(state.buyer.publish(id, PortAction::Publish { port: body.port, by_name: body.http }).await?))
+    Ok(Json(
+        state.buyer.ports.publish(id, PortAction::Publish { port: body.port, by_name: body.http }).await?,
+    ))
 }
 
 pub(super) async fn unpublish(
     State(state): State<ApiState>,
     Path((id, port)): Path<(B256, u16)>,
 ) -> Reply<Vec<PublishedPort>> {
-    Ok(Json(state.buyer.publish(id, PortAction::Unpublish(port)).await?))
+    Ok(Json(state.buyer.ports.publish(id, PortAction::Unpublish(port)).await?))
 }

@@ -22,7 +22,7 @@ pub(super) async fn list(State(state): State<ApiState>) -> Reply<Vec<ProviderPro
     let records = records.map_err(|why| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", why))?;
     let uptimes = state.services.uptime.uptimes()?;
     let sellers: BTreeMap<Address, u64> = {
-        let book = state.core.market.book();
+        let book = state.core.book.lock();
         let providers = book.offers().chain(book.taken()).map(|(_, signed)| signed.order.provider);
         providers.map(|address| (address, book.maker(&address).map_or(0, |maker| maker.points))).collect()
     };
@@ -37,7 +37,8 @@ pub(super) async fn show(
     Path(address): Path<Address>,
 ) -> Reply<ProviderProfile> {
     let chain = &state.core.chain;
-    let (points, records) = (chain.maker(address).await?.points, chain.track_records(Some(address)).await?);
+    let (points, records) =
+        (chain.maker(address).await?.points, chain.history().track_records(Some(address)).await?);
     Ok(Json(profile(address, points, state.services.uptime.uptimes()?.get(&address), &records)))
 }
 

@@ -15,14 +15,12 @@ use sublet_api::{
     },
     types::Amount,
 };
-use sublet_engine::{
-    EngineError,
-    services::reserved::{Held, Issuer, NewSeries, Order, ReservationError, Reserved},
-};
+use sublet_core::EngineError;
 use sublet_market::{
     bounds,
     reserved::{Lot, ReservationId, Wish},
 };
+use sublet_payments::reserved::{Held, Issuer, NewSeries, Order, ReservationError, Reserved};
 
 use super::{
     error::{ApiError, Reply, to_its_end},

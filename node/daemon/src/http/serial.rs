@@ -25,7 +25,8 @@ pub(super) async fn open(
 ) -> Result<Response, ApiError> {
     let (response, upgrade) = websocket::accept(request)?;
     // A browser cannot read the body of a refused handshake, so the reason goes through the socket.
-    let machine = state.buyer.open(id, TunnelTarget::Console).await.map_err(|error| error.to_string());
+    let machine =
+        state.buyer.connections.open(id, TunnelTarget::Console).await.map_err(|error| error.to_string());
     tokio::spawn(async move {
         let Some(mut socket) = websocket::open(upgrade, MAX_MESSAGE_BYTES).await else { return };
         match machine {

@@ -11,7 +11,7 @@ use axum::{
 use hyper_util::rt::TokioIo;
 use sublet_adapter::Connection;
 use sublet_api::client::TUNNEL;
-use sublet_engine::streams::BUFFER_BYTES;
+use sublet_core::streams::BUFFER_BYTES;
 use sublet_market::{Ticket, TunnelTarget};
 use tokio::io::copy_bidirectional_with_sizes;
 
@@ -25,7 +25,7 @@ pub(super) async fn connect(
     request: Request,
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
-    Ok(join(request, state.buyer.connect(id, port).await?))
+    Ok(join(request, state.buyer.connections.connect(id, port).await?))
 }
 
 /// A UDP port: the connection carries datagrams, each behind its length.
@@ -35,7 +35,7 @@ pub(super) async fn connect_udp(
     request: Request,
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
-    Ok(join(request, state.buyer.open(id, TunnelTarget::UdpPort(port)).await?))
+    Ok(join(request, state.buyer.connections.open(id, TunnelTarget::UdpPort(port)).await?))
 }
 
 /// The serial console.
@@ -45,7 +45,7 @@ pub(super) async fn console(
     request: Request,
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
-    Ok(join(request, state.buyer.open(id, TunnelTarget::Console).await?))
+    Ok(join(request, state.buyer.connections.open(id, TunnelTarget::Console).await?))
 }
 
 /// The disk's snapshots, on their way out of the host or into it.
@@ -55,7 +55,7 @@ pub(super) async fn snapshots(
     request: Request,
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
-    Ok(join(request, state.buyer.open(id, TunnelTarget::Snapshots).await?))
+    Ok(join(request, state.buyer.connections.open(id, TunnelTarget::Snapshots).await?))
 }
 
 /// The port of another's machine to which a ticket leads.
@@ -66,7 +66,7 @@ pub(super) async fn connect_as_guest(
 ) -> Result<Response, ApiError> {
     require_upgrade(&request)?;
     let ticket: Ticket = ticket.parse().map_err(ApiError::invalid)?;
-    Ok(join(request, state.buyer.connect_as_guest(&ticket).await?))
+    Ok(join(request, state.buyer.tunnels.open_as_guest(&ticket).await?))
 }
 
 fn require_upgrade(request: &Request) -> Result<(), ApiError> {

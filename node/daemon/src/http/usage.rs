@@ -6,8 +6,8 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::types::AnchorInfo;
-use sublet_engine::services::usage::{self, anchors};
 use sublet_market::usage::{UsageChain, UsageProof};
+use sublet_trust::usage::{self, anchors};
 
 use super::{error::Reply, leases::unknown};
 use crate::state::ApiState;

@@ -11,11 +11,9 @@ use sublet_api::{
         VolumeBackup, VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings, VolumeState,
     },
 };
-use sublet_engine::{
-    EngineError,
-    services::volumes::{CopyStatus, VolumeChange, VolumePhase, VolumeStatus},
-};
+use sublet_core::EngineError;
 use sublet_store::{StoragePlan, Volume, VolumeTarget};
+use sublet_volumes::volumes::{CopyStatus, VolumeChange, VolumePhase, VolumeStatus};
 
 use super::{
     access::Caller,

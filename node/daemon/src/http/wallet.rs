@@ -11,17 +11,17 @@ use sublet_api::{
     types::{Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet},
 };
 use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
-use sublet_engine::{EngineError, account::Account};
+use sublet_core::{EngineError, account::Account};
 use sublet_market::relay::Direction;
 
 use super::error::{ApiError, Reply};
 use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Reply<FullWallet> {
-    let wallet = wallet(&state.core.account, state.buyer.floor()).await?;
+    let wallet = wallet(&state.core.account, state.buyer.candidates.floor()).await?;
     let (chain, reserved) = (&state.core.chain, Some(Amount(state.core.reserved()?)));
     let has_validators = chain.deployment().attesting().is_ok();
-    let funds = if has_validators { Some(chain.all_funds_of(wallet.address).await?) } else { None };
+    let funds = if has_validators { Some(chain.uptime().all_funds_of(wallet.address).await?) } else { None };
     let funds = funds.filter(|funds| funds.amount > 0);
     Ok(Json(FullWallet::new(Wallet { reserved, ..wallet }, |extras| {
         extras.for_validators = funds.map(|funds| Amount(funds.amount));
@@ -98,7 +98,7 @@ pub(super) async fn infra(
         }
     };
     let order = InfraOrder { application: body.application, part, data: body.data, stake: body.stake.0 };
-    Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
+    Ok(Json(transactions(&state.core.chain.infra().carry_out(&order).await?)))
 }
 
 pub(super) async fn operator(State(state): State<ApiState>, Path(key): Path<Address>) -> Reply<Operator> {
@@ -118,7 +118,7 @@ pub(super) async fn points(State(state): State<ApiState>, Path(address): Path<Ad
 
 /// An account's points, and beside them what uptime promises have cost it.
 pub async fn reputation(chain: &Chain, address: Address) -> Result<FullPoints, ChainError> {
-    let (maker, record) = (chain.maker(address).await?, chain.record_of(address).await?);
+    let (maker, record) = (chain.maker(address).await?, chain.uptime().record_of(address).await?);
     Ok(FullPoints::new(Points { address, points: maker.points, free: Amount(maker.free) }, |extras| {
         (extras.uptime_credited, extras.uptime_unpaid) = (Amount(record.credited), Amount(record.unpaid));
     }))

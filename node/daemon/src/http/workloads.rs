@@ -11,9 +11,9 @@ use sublet_api::{
     types::Scope,
     workloads::{self as api, WorkloadInfo, WorkloadRequest, WorkloadState},
 };
-use sublet_engine::services::workloads::NewWorkload;
 use sublet_infra::Reading;
 use sublet_store::{Workload, WorkloadDomain, WorkloadKind, WorkloadPhase};
+use sublet_workloads::containers::NewWorkload;
 
 use super::{
     access::Caller,

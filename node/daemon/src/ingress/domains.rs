@@ -1,6 +1,6 @@
 //! What the ingress needs for buyers' own domains: DNS, and a certificate for each host name.
 
-use std::{fs::DirBuilder, net::SocketAddr, os::unix::fs::DirBuilderExt as _, sync::Arc, time::Duration};
+use std::{fs::DirBuilder, io, net::SocketAddr, os::unix::fs::DirBuilderExt as _, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use hickory_resolver::{
@@ -10,7 +10,7 @@ use hickory_resolver::{
     proto::rr::RData,
 };
 use sublet_base::home::Home;
-use sublet_engine::services::routes::Domains;
+use sublet_network::routes::Domains;
 use tokio::time::timeout;
 
 use super::{acme::Acme, certificates::Certificates};
@@ -56,20 +56,20 @@ fn resolver(server: Option<SocketAddr>) -> anyhow::Result<TokioResolver> {
 
 #[async_trait]
 impl Domains for AcmeDomains {
-    async fn txt_records(&self, name: &str) -> Result<Vec<String>, String> {
+    async fn txt_records(&self, name: &str) -> io::Result<Vec<String>> {
         let lookup = timeout(LOOKUP_LIMIT, self.resolver.txt_lookup(format!("{name}."))).await;
         let text = |data: &RData| match data {
             RData::TXT(txt) => String::from_utf8(txt.txt_data.concat()).ok(),
             _ => None,
         };
-        match lookup.map_err(|late| late.to_string())? {
+        match lookup.map_err(io::Error::other)? {
             Ok(found) => Ok(found.answers().iter().filter_map(|record| text(&record.data)).collect()),
             Err(error) if error.is_no_records_found() => Ok(Vec::new()),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(io::Error::other(error)),
         }
     }
 
-    async fn certify(&self, host: &str) -> Result<(), String> {
-        if self.is_covered(host) { Ok(()) } else { self.certificates.get(host).await.1.map_or(Ok(()), Err) }
+    async fn certify(&self, host: &str) -> Option<String> {
+        if self.is_covered(host) { None } else { self.certificates.get(host).await.1 }
     }
 }

@@ -17,8 +17,8 @@ mod visit;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use sublet_base::{home::Home, reach::customer};
-use sublet_engine::services::routes::{Domains, Routes};
 use sublet_market::route::canonical;
+use sublet_network::routes::{Domains, Routes};
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 

@@ -18,8 +18,8 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use sublet_adapter::Connection;
 use sublet_base::reach::customer;
-use sublet_engine::services::routes::{Invocation, Rejection, Routes, Site};
 use sublet_market::{TunnelRefusal, route};
+use sublet_network::routes::{Invocation, Rejection, Routes, Site};
 use tokio::io::copy_bidirectional;
 
 use super::{

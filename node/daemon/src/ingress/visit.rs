@@ -9,8 +9,8 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use sublet_engine::services::routes::{Routes, Site};
 use sublet_market::route::canonical;
+use sublet_network::routes::{Routes, Site};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, copy_bidirectional},
     net::TcpStream,

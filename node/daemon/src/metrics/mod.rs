@@ -25,7 +25,7 @@ mod workloads;
 use std::sync::Arc;
 
 use prometheus::Registry;
-use sublet_engine::counters::{Counters, Register};
+use sublet_core::counters::{Counters, Register};
 
 use self::{
     requests::{RequestCounters, RequestMetrics},

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::Gauge;
-use sublet_engine::{
+use sublet_core::{
     Core, EngineError,
     counters::{Register, to_ctk},
 };
@@ -65,7 +65,7 @@ impl MoneyMetrics {
     pub(super) async fn refresh(&self, core: &Core) -> Result<(), EngineError> {
         let us = core.account.maker();
         // Our own account is followed from the first moment.
-        if let Some(account) = core.market.book().maker(&us) {
+        if let Some(account) = core.book.lock().maker(&us) {
             self.free.set(to_ctk(account.free));
         }
         self.reserved.set(to_ctk(core.reserved()?));
@@ -79,8 +79,8 @@ impl MoneyMetrics {
             core.chain.relay_losses()?.of_last_day(core.now()).map(|loss| loss.wei).collect();
         self.relay_losses.set(u32::try_from(lost.len()).unwrap_or(u32::MAX).into());
         self.relay_lost.set(to_ctk(lost.into_iter().fold(0, u128::saturating_add)));
-        if self.may_ask(if core.chain.is_resting() { ASK_AT_REST } else { ASK_EVERY }) {
-            match tokio::time::timeout(ASK_LIMIT, core.chain.gas_balance()).await {
+        if self.may_ask(if core.chain.tempo().is_resting() { ASK_AT_REST } else { ASK_EVERY }) {
+            match tokio::time::timeout(ASK_LIMIT, core.chain.gas().balance()).await {
                 // Wei are to the native currency what base units are to CTK.
                 Ok(wei) => self.gas.set(to_ctk(wei?)),
                 Err(_) => tracing::debug!("the chain does not say what gas money there is; asking later"),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use sublet_engine::Core;
+use sublet_core::Core;
 
 /// The least time without a new block that counts as being offline.
 const LEAST_OFFLINE: Duration = Duration::from_secs(60);

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use prometheus::{IntCounter, IntCounterVec};
-use sublet_engine::counters::Register;
+use sublet_core::counters::Register;
 
 /// The listeners: the local API's, and the one that the configuration may name for metrics.
 const LISTENERS: [&str; 2] = ["api", "metrics"];

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounter, IntCounterVec, Opts, Registry, Result};
-use sublet_engine::counters::Register;
+use sublet_core::counters::Register;
 
 /// The label values of one series, and its value.
 type Series<'a, T, const LABELS: usize> = ([&'a str; LABELS], T);

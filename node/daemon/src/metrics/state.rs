@@ -7,9 +7,11 @@ use sublet_base::{
     phase::{BuyerPhase, ProviderPhase},
     wall,
 };
-use sublet_engine::{Core, counters::Register, provider::Provider, services::volumes::copies_of};
+use sublet_core::{Core, counters::Register};
 use sublet_market::Resources;
+use sublet_provider::Provider;
 use sublet_store::{Function, FunctionReplica, Job, Promise, Purchase, Volume};
+use sublet_volumes::volumes::copies_of;
 
 use super::{book, disk, money::MoneyMetrics, network, samples::Samples, workloads};
 use crate::state::ApiState;
@@ -48,7 +50,7 @@ impl State {
     pub(super) async fn refresh(&self, state: &ApiState) -> Result<()> {
         let samples = &self.samples;
         let core = &state.core;
-        book::show(samples, Some(&core.market.book()))?;
+        book::show(samples, Some(&core.book.lock()))?;
         disk::refresh_store(samples, &state.home.store())?;
         disk::refresh(samples, "home", state.home.path())?;
         if let Some(hypervisor) = state.config.hypervisor() {
@@ -79,9 +81,9 @@ impl State {
     async fn refresh_trades(&self, core: &Core, provider: Option<&Provider>) -> anyhow::Result<()> {
         show_phases(&self.samples, &core.store.all::<Promise>()?, &core.store.all::<Purchase>()?)?;
         if let Some(provider) = provider {
-            let refusals = provider.refusals();
+            let refusals = provider.offers.refusals();
             show_unfunded(&self.samples, refusals.values().filter(|reason| **reason == "unfunded").count())?;
-            show_capacity(&self.samples, provider.capacity().await?)?;
+            show_capacity(&self.samples, provider.capacity.total_and_held().await?)?;
         }
         Ok(())
     }

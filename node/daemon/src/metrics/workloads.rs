@@ -1,8 +1,8 @@
 //! Metrics of batch jobs, functions and volumes.
 
 use prometheus::Result;
-use sublet_engine::services::volumes::CopyStatus;
 use sublet_store::{Function, FunctionReplica, Job, ReplicaPhase, Volume};
+use sublet_volumes::volumes::CopyStatus;
 
 use super::samples::Samples;
 

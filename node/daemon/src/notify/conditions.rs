@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use sublet_api::types::Wallet;
 use sublet_base::phase::BuyerPhase;
-use sublet_chain::{EndpointSight, GasSchedule, look_at_endpoint};
+use sublet_chain::{EndpointStatus, GasSchedule, poll_endpoint};
 use sublet_store::Purchase;
 
 use super::Alert;
@@ -35,7 +35,7 @@ impl Watcher {
     pub(super) async fn look(&mut self, state: &ApiState) -> Vec<Alert> {
         let mut alerts = alerts(state);
         alerts.extend(update(state).await);
-        let every = if state.core.chain.is_resting() { MONEY_AT_REST } else { MONEY_EVERY };
+        let every = if state.core.chain.tempo().is_resting() { MONEY_AT_REST } else { MONEY_EVERY };
         if self.looked.is_none_or(|at| at.elapsed() >= every) {
             self.looked = Some(Instant::now());
             if let Some(money) = money(state).await {
@@ -91,19 +91,19 @@ async fn update(state: &ApiState) -> Option<Alert> {
 
 async fn money(state: &ApiState) -> Option<Vec<Alert>> {
     let core = &state.core;
-    let wallet = wallet::wallet(&core.account, state.buyer.floor()).await.ok()?;
-    let sight =
-        look_at_endpoint(&state.config.chain.rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
+    let wallet = wallet::wallet(&core.account, state.buyer.candidates.floor()).await.ok()?;
+    let endpoint =
+        poll_endpoint(&state.config.chain.rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
     // A voucher's holder needs no gas, and cannot deposit.
     if core.account.voucher_terms().await.ok()?.is_some() {
         return Some(Vec::new());
     }
-    let schedule = Box::pin(core.chain.gas_schedule()).await.ok()?;
-    Some(judge_money(&wallet, &sight, schedule, state.provider.is_some()))
+    let schedule = Box::pin(core.chain.gas().schedule()).await.ok()?;
+    Some(judge_money(&wallet, &endpoint, schedule, state.provider.is_some()))
 }
 
-fn judge_money(wallet: &Wallet, sight: &EndpointSight, schedule: GasSchedule, sells: bool) -> Vec<Alert> {
-    let found = [doctor::gas(wallet, sight.gas_price_wei, schedule), doctor::funds(wallet, sells)];
+fn judge_money(wallet: &Wallet, endpoint: &EndpointStatus, schedule: GasSchedule, sells: bool) -> Vec<Alert> {
+    let found = [doctor::gas(wallet, endpoint.gas_price_wei, schedule), doctor::funds(wallet, sells)];
     let is_low = |finding: &Finding| matches!(finding.verdict, Verdict::Warning | Verdict::Failed);
     let tell = |finding: Finding| {
         let text =

@@ -63,7 +63,7 @@ impl BuyerHook for InterruptionHook {
         };
         let (lease, signer) = (purchase.id, core.account.key());
         let consent = Consent { lease, signer, provider: offer.provider, max_rate: quote.rate, notice };
-        let signature = core.account.sign_digest(core.chain.consent_digest(&consent)?).await?;
+        let signature = core.account.sign_digest(core.chain.payments().consent_digest(&consent)?).await?;
         let inquiry = Inquiry::Consent(SignedConsent { consent, signature });
         let detail = match tokio::time::timeout(ASK_LIMIT, inquire(core, offer.node, lease, &inquiry)).await {
             Ok(Ok((Reply::Noted, _))) => return Ok(None),

@@ -65,7 +65,7 @@ impl Reconciler for Notices<'_> {
     async fn pass(&mut self) -> Result<(), EngineError> {
         let Self { services, jobs, handled, read_at } = self;
         let core = services.buyer.core();
-        if core.chain.is_resting() && handled.is_empty() && read_at.elapsed() < pause_at_rest(core) {
+        if core.chain.tempo().is_resting() && handled.is_empty() && read_at.elapsed() < pause_at_rest(core) {
             return Ok(());
         }
         *read_at = Instant::now();
@@ -80,7 +80,7 @@ impl Reconciler for Notices<'_> {
             }
             let buyer = Arc::clone(&services.buyer);
             jobs.start(id, async move {
-                match buyer.run_script(id, &signal(end)).await {
+                match buyer.connections.run_script(id, &signal(end)).await {
                     Ok(_) => JobEnd::Later(Duration::from_secs(60)),
                     Err(error) => {
                         tracing::debug!(lease = %id, %error, "cannot tell the machine of its interruption");
@@ -105,7 +105,8 @@ async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
     if watched.is_empty() {
         return Ok(Vec::new());
     }
-    let times = core.chain.notices_of(watched.iter().map(|(purchase, ..)| purchase.id).collect()).await?;
+    let times =
+        core.chain.payments().notices_of(watched.iter().map(|(purchase, ..)| purchase.id).collect()).await?;
     let mut all = Vec::new();
     for ((purchase, provider_node, notice), given_at) in watched.into_iter().zip(times) {
         let stage = Stage::of(given_at, notice, core.now());
@@ -119,7 +120,7 @@ async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
             }
             // The earlier notice has lapsed. The next one raises an alert of its own.
             if purchase.notice_ends.is_some() {
-                core.store.retract(MACHINE_INTERRUPTED, &purchase.id.to_string())?;
+                core.store.incidents().retract(MACHINE_INTERRUPTED, &purchase.id.to_string())?;
             }
             core.store.update::<Purchase>(purchase.id.as_slice(), |one| one.notice_ends = end)?;
         }
@@ -136,8 +137,8 @@ async fn prepare(
     let (buyer, id) = (&services.buyer, purchase.id);
     let left = format_duration(end.saturating_sub(buyer.core().now()));
     tracing::warn!(lease = %id, "its provider takes the machine back in {left}");
-    buyer.pass_on_notice(id);
-    let is_replaced = buyer.manager().replace(id)?;
+    buyer.notices.pass_on_notice(id);
+    let is_replaced = buyer.purchases.manager().replace(id)?;
     let is_confidential = purchase.spec.traits.value(TEE).is_some();
     // A confidential disk has no backup and cannot migrate, so its owner must act although it is replaced.
     if purchase.pooled || (is_replaced && !is_confidential) {

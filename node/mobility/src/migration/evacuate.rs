@@ -78,13 +78,14 @@ impl Migrations {
         let Some((purchase, lease)) = store.get::<Purchase>(id.as_slice())?.zip(lease) else {
             return no("this node has leased no such machine from you");
         };
-        self.buyer.pass_on_notice(id);
+        self.buyer.notices.pass_on_notice(id);
         if purchase.is_storage()
-            || ((how == Evacuation::Move || purchase.pooled) && self.buyer.manager().evacuate(id)?)
+            || ((how == Evacuation::Move || purchase.pooled)
+                && self.buyer.purchases.manager().evacuate(id)?)
         {
             return Ok(MoveAnswer::Noted);
         }
-        if !purchase.policy.allow_evacuation || self.buyer.manager().managed(id)?.is_some() {
+        if !purchase.policy.allow_evacuation || self.buyer.purchases.manager().managed(id)?.is_some() {
             return no("its buyer has not allowed migration");
         }
         if how == Evacuation::Replace {
@@ -92,7 +93,7 @@ impl Migrations {
         }
         if self.tracker().goes_on_in(id)?.is_none() {
             let (new, _lock) = self.successor(id, MigrationTerms::default()).await?;
-            let (bid, _) = self.buyer.post_bid(new).await?;
+            let (bid, _) = self.buyer.bids.post_bid(new).await?;
             tracing::info!(lease = %id, bid = %bid.id, "the machine's provider is draining its host; migrating to another \
              provider");
         }
@@ -104,7 +105,7 @@ impl Migrations {
             return no("the machine was not sold as one that can be taken back");
         }
         let _turn = self.moving.lock().await;
-        if self.buyer.is_replaced(purchase.id)? {
+        if self.buyer.purchases.is_replaced(purchase.id)? {
             return Ok(MoveAnswer::Noted);
         }
         let left = u64::from(lease.view.funded_until).saturating_sub(self.core.now());
@@ -115,7 +116,7 @@ impl Migrations {
         }
         let mut new = again(purchase, lease, left);
         new.terms.provider = None;
-        let (bid, _) = self.buyer.post_bid(new).await?;
+        let (bid, _) = self.buyer.bids.post_bid(new).await?;
         tracing::warn!(lease = %purchase.id, bid = %bid.id, "spot interruption; renting a replacement");
         Ok(MoveAnswer::Noted)
     }
@@ -132,12 +133,12 @@ impl Tracker<'_> {
         for old in active.clone().filter(|old| is_spot(old)) {
             let Some(new) = active.clone().find(|new| takes_place_of(new, old)) else { continue };
             // A deployment ends its machines itself.
-            if self.buyer.manager().managed(old.id)?.is_none() {
+            if self.buyer.purchases.manager().managed(old.id)?.is_none() {
                 tracing::info!(lease = %old.id, new = %new.id, "another machine has taken its place: the lease is closed");
                 let what =
                     format!("{}: its cloud took it back, and its successor has an empty disk", old.called());
                 self.core.raise(MACHINE_LOST, old.id, what, format!("sublet lease show {}", new.id))?;
-                self.buyer.update(old.id, |old| old.ending = Some(Ending::Close))?;
+                self.buyer.purchases.update(old.id, |old| old.ending = Some(Ending::Close))?;
                 self.core.wake.buyer.notify_one();
             }
         }

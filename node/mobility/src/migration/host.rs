@@ -113,7 +113,9 @@ impl Transfers for Host {
         open: &[Promise],
     ) -> Result<(), EngineError> {
         let core = machines.core();
-        for promise in open.iter().filter(|promise| is_unrecorded(promise) && core.chain.records_moves()) {
+        for promise in
+            open.iter().filter(|promise| is_unrecorded(promise) && core.chain.migrations().records_moves())
+        {
             let lease = core.store.get::<ChainLease>(promise.id.as_slice())?;
             let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
             let Some(lease) = lease else { continue };

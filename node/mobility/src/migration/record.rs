@@ -35,7 +35,7 @@ impl Records<'_> {
     pub(super) async fn activate(&self, id: B256) -> Result<(), EngineError> {
         let promise = self.core.store.get::<Promise>(id.as_slice())?;
         let record = promise.and_then(|promise| record_of(&promise, 0));
-        if let Some((order, migration)) = record.filter(|_| self.core.chain.records_moves()) {
+        if let Some((order, migration)) = record.filter(|_| self.core.chain.migrations().records_moves()) {
             let sent = self.activate_and_record(order, migration).await;
             // Either way: a reorganisation may have taken an earlier one back.
             note_arrival(self.core, id, |arrival| arrival.recorded = sent.is_ok())?;
@@ -48,7 +48,8 @@ impl Records<'_> {
     async fn activate_and_record(&self, order: MoveOrder, migration: Migration) -> Result<(), EngineError> {
         let signed = timeout(SIGNED_WITHIN, self.signatures(order, migration)).await;
         let signatures = signed.map_err(|_| MigrationError::Unsigned)??.ok_or(MigrationError::Unsigned)?;
-        let activation = self.core.account.sign_digest(self.core.chain.activation_digest(order.to)).await?;
+        let activation =
+            self.core.account.sign_digest(self.core.chain.migrations().activation_digest(order.to)).await?;
         let call = Call::ActivateAndRecord { migration, signatures, activation };
         promises::transact(self.core, call, order.to).await
     }
@@ -96,7 +97,7 @@ impl Records<'_> {
         }
         failpoint::reach(&["provider.sign_record.checked"]);
         let digest =
-            self.core.chain.deployment().migration_digest(migration).map_err(|e| never(&e.to_string()))?;
+            self.core.chain.migrations().migration_digest(migration).map_err(|e| never(&e.to_string()))?;
         let signature = self.core.account.sign_digest(digest).await.map_err(|e| not_now(&e))?;
         Ok(MoveAnswer::Signed(signature))
     }
@@ -148,7 +149,7 @@ impl Records<'_> {
 
     /// Whether what the source says of its stop and its charge fits the chain.
     async fn is_borne_out(&self, migration: &Migration) -> Result<bool, EngineError> {
-        let history = self.core.chain.lease_histories(vec![migration.from_lease]).await?.pop();
+        let history = self.core.chain.history().lease_histories(vec![migration.from_lease]).await?.pop();
         let LeaseHistory { id, view, events } = history.ok_or(MigrationError::ActivationUnconfirmed)?;
         let old = ChainLease { id, view, events, changed_at: None, end: None };
         let started_at = old.started_at().ok_or(MigrationError::ActivationUnconfirmed)?;
@@ -173,7 +174,7 @@ impl Records<'_> {
             tracing::warn!(lease = %order.to, "not signing the record of a migration: the chain contradicts its source");
             return Ok(None);
         }
-        let digest = self.core.chain.deployment().migration_digest(&migration)?;
+        let digest = self.core.chain.migrations().migration_digest(&migration)?;
         let ours = self.core.account.sign_digest(digest).await?;
         match ask(self.core, other, its_lease, &MoveRequest::Sign { order, migration }).await?.0 {
             MoveAnswer::Signed(theirs) => Ok(Some(if is_taker { [theirs, ours] } else { [ours, theirs] })),

@@ -32,7 +32,7 @@ impl Migrations {
                 Box::pin(self.evacuate(node, lease, Evacuation::Replace)).await
             }
             (request, Some(provider)) => {
-                return self.host.take_migration(provider.machines(), node, request, stream).await;
+                return self.host.take_migration(&provider.machines, node, request, stream).await;
             }
             (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
         };
@@ -47,9 +47,9 @@ impl Migrations {
         mut stream: TunnelStream,
     ) {
         let as_buyer = match &inquiry {
-            Inquiry::Maintenance(notice) => Some(self.buyer.take_notice(node, notice)),
+            Inquiry::Maintenance(notice) => Some(self.buyer.notices.take_notice(node, notice)),
             Inquiry::Isolation { lease, isolated } => {
-                Some(self.buyer.take_isolation(node, *lease, *isolated))
+                Some(self.buyer.notices.take_isolation(node, *lease, *isolated))
             }
             Inquiry::LeaseChanged { lease } => {
                 sublet_core::hints::take(&self.core, node, *lease);
@@ -66,7 +66,7 @@ impl Migrations {
         let Some(provider) = provider else {
             return answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await;
         };
-        let source = self.host.source(provider.machines());
+        let source = self.host.source(&provider.machines);
         match inquiry {
             Inquiry::ImageFiles { order, digest } => source.serve_image(node, &order, &digest, stream).await,
             Inquiry::Image { lease } => match source.image_of(node, lease).await {

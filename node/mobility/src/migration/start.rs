@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use sublet_buyer::{BidCosts, NewBid, adopt::require_terms, hooks::Managed, rebid::like, successor::fits};
+use sublet_buyer::{BidCosts, NewBid, hooks::Managed, rebid::like, require_terms, successor::fits};
 use sublet_core::EngineError;
 use sublet_market::{
     Explanation, Traits,
@@ -47,7 +47,7 @@ impl Migrations {
         to: MigrationTerms,
     ) -> Result<(Purchase, Explanation), EngineError> {
         let (new, _turn) = self.successor(id, to).await?;
-        self.buyer.post_bid(NewBid { by_owner: true, ..new }).await
+        self.buyer.bids.post_bid(NewBid { by_owner: true, ..new }).await
     }
 
     /// What has to be deposited before [`Migrations::migrate`] can post its bid.
@@ -56,7 +56,7 @@ impl Migrations {
     /// The migration would be refused for another reason.
     pub async fn check(&self, id: B256, to: MigrationTerms) -> Result<BidCosts, EngineError> {
         let (new, _) = self.successor(id, to).await?;
-        self.buyer.check_bid(&NewBid { by_owner: true, ..new }).await
+        self.buyer.bids.check_bid(&NewBid { by_owner: true, ..new }).await
     }
 
     /// The bid for the machine's next lease, and the lock that keeps a second migration from starting.
@@ -67,12 +67,12 @@ impl Migrations {
     ) -> Result<(NewBid, MutexGuard<'_, ()>), EngineError> {
         self.tracker().until_arrived(id, if to.now { COMPLETE_WITHIN } else { Duration::ZERO }).await?;
         let turn = self.moving.lock().await;
-        let (purchase, _) = self.buyer.running(id)?;
+        let (purchase, _) = self.buyer.purchases.running(id)?;
         require_terms(&purchase)?;
         if let Some(other) = self.tracker().goes_on_in(id)? {
             return Err(MigrationError::UnderWay { bid: other.id }.into());
         }
-        if let Some(Managed { name: deployment, .. }) = self.buyer.manager().managed(id)? {
+        if let Some(Managed { name: deployment, .. }) = self.buyer.purchases.manager().managed(id)? {
             return Err(MigrationError::Managed { deployment }.into());
         }
         if purchase.spec.traits.value(sublet_infra::confidential::TEE).is_some() {
@@ -121,7 +121,7 @@ impl Migrations {
 
     /// Why no offer in the book can take a machine, if none can.
     fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
-        let mut quotes = self.buyer.quotes_once_funded(&new.terms, &new.policy)?;
+        let mut quotes = self.buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?;
         quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {

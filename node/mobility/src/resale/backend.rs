@@ -172,13 +172,13 @@ impl Backend for Resale {
 
     async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
         let Some(purchase) = self.bought(lease)? else { return self.own.logs(lease, lines).await };
-        let mut all = self.buyer.console(purchase.id).await.map_err(passing)?;
+        let mut all = self.buyer.purchases.console(purchase.id).await.map_err(passing)?;
         Ok(all.split_off(all.len().saturating_sub(lines)))
     }
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         match self.bought(lease)? {
-            Some(purchase) => self.buyer.connect(purchase.id, port).await.map_err(passing),
+            Some(purchase) => self.buyer.connections.connect(purchase.id, port).await.map_err(passing),
             None => self.own.connect(lease, port).await,
         }
     }
@@ -254,7 +254,7 @@ impl Udp for Resale {
         let Some(purchase) = self.bought(lease)? else {
             return self.own.capabilities().udp()?.connect_udp(lease, port).await;
         };
-        self.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
+        self.buyer.connections.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
     }
 }
 
@@ -264,7 +264,7 @@ impl SerialConsole for Resale {
         let Some(purchase) = self.bought(lease)? else {
             return self.own.capabilities().console()?.console(lease).await;
         };
-        self.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
+        self.buyer.connections.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
     }
 }
 
@@ -290,7 +290,7 @@ impl Meter for Resale {
         let last = || -> Result<Option<Usage>, EngineError> {
             let log = store.find::<UsageLog>(purchase.id.as_slice())?;
             let Some(number) = log.and_then(|log| log.next.checked_sub(1)) else { return Ok(None) };
-            Ok(store.usage_entry(purchase.id, number)?.map(|entry| entry.signed.record.usage))
+            Ok(store.usage().entry(purchase.id, number)?.map(|entry| entry.signed.record.usage))
         };
         let none = || {
             AdapterError::retryable(

@@ -158,7 +158,7 @@ impl Resale {
     /// Lets the lease end that serves a lease of ours. Returns whether there was one.
     fn release_bought(&self, lease: B256) -> Result<bool, EngineError> {
         let Some(purchase) = self.bought_for(lease)? else { return Ok(false) };
-        self.buyer.release(purchase.id)?;
+        self.buyer.endings.release(purchase.id)?;
         Ok(true)
     }
 
@@ -194,7 +194,7 @@ impl Resale {
         own: &OfferTerms,
         settings: &ResaleSettings,
     ) -> Result<Option<Quote>, EngineError> {
-        let free = self.core.market.book().maker(&self.core.account.maker()).map_or(0, |maker| maker.free);
+        let free = self.core.book.lock().maker(&self.core.account.maker()).map_or(0, |maker| maker.free);
         let duration = own.min_duration.max(MIN_DURATION_SECONDS).saturating_add(SPARE);
         let max_rate = u64::try_from(free / u128::from(duration)).unwrap_or(u64::MAX);
         if max_rate == 0 {
@@ -212,7 +212,7 @@ impl Resale {
             provider: None,
             valid_for: BID_LIFE,
         };
-        Ok(self.buyer.quotes_for(&terms, &first_hand())?.into_iter().next())
+        Ok(self.buyer.candidates.quotes_for(&terms, &first_hand())?.into_iter().next())
     }
 }
 

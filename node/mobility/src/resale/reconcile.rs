@@ -33,15 +33,15 @@ impl Resale {
             let Some((sold, bought)) = sold.zip(bought) else { continue };
             if sold.end.is_some() {
                 // Its machine was removed, or was never seen.
-                self.buyer.release(purchase.id)?;
+                self.buyer.endings.release(purchase.id)?;
                 continue;
             }
             let (Some(since), Some(_)) = (sold.started_at(), bought.started_at()) else { continue };
             let more = missing(&purchase, &sold, &bought);
             if more > 0 {
-                self.buyer.grant(purchase.id, more, 0)?;
+                self.buyer.funding.grant(purchase.id, more, 0)?;
             }
-            if !serves.recorded && self.core.chain.records_moves() {
+            if !serves.recorded && self.core.chain.migrations().records_moves() {
                 let (engine, id) = (Arc::clone(self), purchase.id);
                 jobs.start(id, async move {
                     let recorded = engine.record_place(purchase, sold.view.rate, since).await;

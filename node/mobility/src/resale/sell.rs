@@ -86,10 +86,10 @@ impl Resale {
     /// The bid cannot be posted.
     async fn reserve(&self, new: NewBid, limit: Duration) -> Result<Option<Purchase>, EngineError> {
         // A partner can accept a bid that is withdrawn at once, and then holds its capacity for nobody.
-        if self.buyer.quotes_once_funded(&new.terms, &new.policy)?.is_empty() {
+        if self.buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?.is_empty() {
             return Ok(None);
         }
-        let (Purchase { id, .. }, _) = self.buyer.post_bid(new).await?;
+        let (Purchase { id, .. }, _) = self.buyer.bids.post_bid(new).await?;
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
             let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
@@ -99,7 +99,7 @@ impl Resale {
                 None => sleep(LOOK_EVERY).await,
             }
         }
-        self.buyer.release(id)?;
+        self.buyer.endings.release(id)?;
         Ok(None)
     }
 
@@ -176,7 +176,7 @@ impl Reseller for Resale {
         match taken {
             Ok(accept) => self.until_opened(accept).await,
             Err(no) => {
-                self.buyer.release(bought).map_err(|e| busy(&e))?;
+                self.buyer.endings.release(bought).map_err(|e| busy(&e))?;
                 Err(no)
             }
         }
@@ -215,7 +215,7 @@ impl Reseller for Resale {
 
     fn note_bought(&self, lease: B256, tx: B256) -> Result<(), EngineError> {
         let Some(bought) = self.bought_for(lease)? else { return Ok(()) };
-        self.buyer.update(bought.id, |purchase| {
+        self.buyer.purchases.update(bought.id, |purchase| {
             purchase.phase = BuyerPhase::Settled;
             purchase.settle_tx = Some(tx);
             purchase.settled_at = self.core.now();
@@ -229,7 +229,7 @@ impl Reseller for Resale {
     async fn open_host(&self, lease: B256) -> Result<Connection, EngineError> {
         let bought = self.bought_for(lease)?.and_then(|bought| Some((bought.accept?.order.node, bought.id)));
         let (partner, id) = bought.ok_or(NothingLeased(lease))?;
-        self.buyer.open_for_tenant(partner, id).await
+        self.buyer.tunnels.open_for_tenant(partner, id).await
     }
 
     fn reconcile(self: Arc<Self>, jobs: &Arc<Jobs>) -> Result<(), EngineError> {

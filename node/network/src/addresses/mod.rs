@@ -65,7 +65,7 @@ impl Addresses {
         let mut may_run = is_open(lease)?;
         let mut successors = self.core.store.successors(lease)?;
         while let Some(next) = successors.pop() {
-            if next.reached && next.ending.is_none() && self.buyer.running(next.id).is_ok() {
+            if next.reached && next.ending.is_none() && self.buyer.purchases.running(next.id).is_ok() {
                 return Ok(Some(next.id));
             }
             may_run |= is_open(next.id)?;
@@ -108,7 +108,7 @@ impl Addresses {
     ) -> Result<PublicAddress, EngineError> {
         let is_function = route.is_function() && workload.is_some();
         if !is_function {
-            check_open(&self.buyer.started(route.lease).await?.0, route.port)?;
+            check_open(&self.buyer.purchases.started(route.lease).await?.0, route.port)?;
         }
         let label = route.label.clone();
         let _turn = self.turns.lock(keccak256(&label)).await;

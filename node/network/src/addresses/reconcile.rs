@@ -34,7 +34,8 @@ impl Addresses {
                 Some(address) if address.ending => self.withdraw(&address).await.map(|()| JobEnd::Done),
                 // The lease has its own alarms.
                 Some(address)
-                    if !address.route.is_function() && self.buyer.running(address.route.lease).is_err() =>
+                    if !address.route.is_function()
+                        && self.buyer.purchases.running(address.route.lease).is_err() =>
                 {
                     Ok(JobEnd::Later(WAITING_PAUSE))
                 }
@@ -86,7 +87,7 @@ impl Addresses {
         if let Some(via) = address.via.filter(|_| address.route.is_function()) {
             return Ok((via, self.ask(address, via, via).await?));
         }
-        let (purchase, provider) = self.buyer.running(address.route.lease)?;
+        let (purchase, provider) = self.buyer.purchases.running(address.route.lease)?;
         check_open(&purchase, address.route.port)?;
         let has_ingress = takes_routes(&purchase);
         let may_move = address.via.is_none() && has_ingress;
@@ -118,10 +119,11 @@ impl Addresses {
             self.core.store.update::<PublicAddress>(route.label.as_bytes(), |it| it.asked.push(ingress))?;
         }
         if ingress != provider {
-            route.ticket = Some(self.buyer.lasting_ticket(route.lease, route.port, ingress).await?.text);
+            route.ticket =
+                Some(self.buyer.ports.lasting_ticket(route.lease, route.port, ingress).await?.text);
         }
         let inquiry = if route.is_function() {
-            Inquiry::Function { route, voucher: self.buyer.voucher().await? }
+            Inquiry::Function { route, voucher: self.buyer.tunnels.others.voucher().await? }
         } else {
             Inquiry::Route(route)
         };
@@ -175,13 +177,14 @@ impl Addresses {
 
     /// Takes a route from an ingress. Only the machine's own provider must confirm that: any other loses its ticket.
     async fn release(&self, route: &Route, ingress: B256) -> Result<(), EngineError> {
-        let tickets = self.buyer.tickets(route.lease).unwrap_or_default();
+        let tickets = self.buyer.ports.tickets(route.lease).unwrap_or_default();
         for ticket in tickets.into_iter().filter(|ticket| is_for(ticket, route, ingress)) {
-            self.buyer.unshare(route.lease, ticket.number).await?;
+            self.buyer.ports.unshare(route.lease, ticket.number).await?;
         }
         let told =
             self.tell(ingress, route.lease, &Inquiry::RemoveRoute { label: route.label.clone() }).await;
-        let is_provider = self.buyer.running(route.lease).is_ok_and(|(_, provider)| provider == ingress);
+        let is_provider =
+            self.buyer.purchases.running(route.lease).is_ok_and(|(_, provider)| provider == ingress);
         if is_provider { told.map(drop) } else { Ok(()) }
     }
 }

@@ -117,7 +117,7 @@ impl Linker {
     ) -> Result<std::convert::Infallible, EngineError> {
         let known = names.borrow_and_update().clone();
         self.set_up(net, member, &known).await?;
-        let stream = self.buyer.open_uncounted(member.lease, TunnelTarget::UdpPort(NET_PORT)).await?;
+        let stream = self.buyer.tunnels.open(member.lease, TunnelTarget::UdpPort(NET_PORT)).await?;
         let switch = self.nets.switch(&net.name);
         let others = names.clone();
         let knows_others = || {
@@ -144,13 +144,13 @@ impl Linker {
 
     /// Makes the machine a part of the network, and tells it of the others.
     async fn set_up(&self, net: &Net, member: &Member, known: &[Known]) -> Result<(), EngineError> {
-        let purchase = self.buyer.purchase_of(member.lease)?;
+        let purchase = self.buyer.purchases.get(member.lease)?;
         if !ssh::may_log_in(self.buyer.home(), &purchase.manifest) {
             return Err(NetError::NoLoginKey.into());
         }
         let access = purchase.access.ok_or(NetError::NoLoginYet)?;
         let script = setup::script(&net.name, member.address, known);
-        let said = self.buyer.guest_at(member.lease, access).run(&script).await?;
+        let said = self.buyer.connections.guest_at(member.lease, access).run(&script).await?;
         let key = setup::public_key(&said).ok_or(NetError::NoWireGuardKey)?;
         self.nets.keys.lock().insert(member.address, key);
         Ok(())

@@ -187,6 +187,6 @@ impl Nets {
     pub async fn join(&self, buyer: &Buyer, lease: B256, net: &str) -> Result<(), EngineError> {
         let _turn = self.core.ledger.lock().await;
         let place = self.free_place(net, true)?;
-        buyer.update(lease, |purchase| purchase.net = Some(place))
+        buyer.purchases.update(lease, |purchase| purchase.net = Some(place))
     }
 }

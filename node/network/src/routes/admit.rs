@@ -24,11 +24,11 @@ const MAX_NAMES_OF_LEASE: usize = 16;
 #[derive(Debug, thiserror::Error)]
 enum Unverified {
     #[error("this ingress serves no domains")]
-    NoDomains,
+    DomainsOff,
     #[error("{domain} is not verified: add the DNS record {name} TXT \"{text}\"")]
-    NoRecord { domain: String, name: String, text: String },
+    RecordMissing { domain: String, name: String, text: String },
     #[error("{domain} is not verified, because DNS does not answer: {error}")]
-    NoAnswer { domain: String, error: io::Error },
+    DnsFailed { domain: String, error: io::Error },
 }
 
 impl Routes {
@@ -118,7 +118,7 @@ impl Routes {
         if view.state != LeaseState::Active {
             return Err(Reply::NotNow("the ingress sees no running lease with this id".to_owned()));
         }
-        let history = self.core.chain.lease_histories(vec![id]).await.map_err(not_now)?.pop();
+        let history = self.core.chain.history().lease_histories(vec![id]).await.map_err(not_now)?.pop();
         let LeaseHistory { events, .. } = history.ok_or_else(|| not_now("the lease has no events yet"))?;
         let lease = ChainLease { id, view, changed_at: None, events, end: None };
         let is_its = (ticket.lease, ticket.port) == (id, route.port)
@@ -128,11 +128,11 @@ impl Routes {
 
     async fn verify(&self, buyer: B256, domain: &str) -> Result<(), Unverified> {
         let (name, text) = ownership_record(buyer, domain);
-        let domains = self.settings.domains.as_ref().ok_or(Unverified::NoDomains)?;
+        let domains = self.settings.domains.as_ref().ok_or(Unverified::DomainsOff)?;
         match domains.txt_records(&name).await {
             Ok(found) if found.contains(&text) => Ok(()),
-            Ok(_) => Err(Unverified::NoRecord { domain: domain.to_owned(), name, text }),
-            Err(error) => Err(Unverified::NoAnswer { domain: domain.to_owned(), error }),
+            Ok(_) => Err(Unverified::RecordMissing { domain: domain.to_owned(), name, text }),
+            Err(error) => Err(Unverified::DnsFailed { domain: domain.to_owned(), error }),
         }
     }
 

@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::Connection;
-use sublet_core::{Core, EngineError, random, vouchers::NoRole};
+use sublet_core::{
+    Core, EngineError, random,
+    vouchers::{NoRole, check_voucher},
+};
 use sublet_market::{
     TunnelRefusal, Voucher,
     function::{HOLD_SECONDS, Replica, ReplicaSet},
@@ -60,7 +63,7 @@ pub(super) fn new_function(account: Address) -> HostedFunction {
 impl Routes {
     /// A function has no lease to show, so its owner shows an account that could pay for one.
     pub(super) async fn check_owner(&self, buyer: B256, voucher: &Voucher) -> Result<(), Reply> {
-        self.core.check_voucher(buyer, voucher).await.map_err(|error| match error {
+        check_voucher(&self.core.chain, buyer, voucher).await.map_err(|error| match error {
             NoRole::NotGranted(why) => refused(why),
             NoRole::Unknown(error) => not_now(error),
         })?;

@@ -214,7 +214,7 @@ impl Routes {
         let routed = self.targets.lock().get(host).map(|Target { route, .. }| {
             (if route.passthrough { Site::Passthrough } else { Site::Http }, (route.lease, route.port))
         });
-        routed.or_else(|| Some((Site::Http, self.provider.ingress().named(self.below_domain(host)?)?)))
+        routed.or_else(|| Some((Site::Http, self.provider.ingress.named(self.below_domain(host)?)?)))
     }
 
     /// Connects to the port that a host name leads to, if it is served as `site`.
@@ -228,7 +228,7 @@ impl Routes {
         let target = self.targets.lock().get(host).cloned();
         match target {
             None => Ok(Box::new(
-                self.provider.ingress().connect_by_name(self.below_domain(host).unwrap_or_default()).await?,
+                self.provider.ingress.connect_by_name(self.below_domain(host).unwrap_or_default()).await?,
             )),
             Some(target) => target.connect(&self.provider).await,
         }

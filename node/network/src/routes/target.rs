@@ -31,7 +31,7 @@ impl Target {
         let Self { route, remote, ended } = self;
         match remote {
             None => Ok(Box::new(
-                provider.ingress().connect_routed(route.lease, route.port, ended.token().clone()).await?,
+                provider.ingress.connect_routed(route.lease, route.port, ended.token().clone()).await?,
             )),
             Some((ticket, tunnels)) => tunnels.open(ticket).await,
         }

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, Requester, TxReport, read_end};
 use sublet_core::{
     EngineError,
-    errands::{Courier, valid_until},
     moves::inquire,
+    relay::{EndRelayer, valid_until},
 };
 use sublet_market::{
     SignedCall,
@@ -20,7 +20,7 @@ use sublet_market::{
 use super::{Errand, Gasless, RelayError};
 
 #[async_trait]
-impl Courier for Gasless {
+impl EndRelayer for Gasless {
     async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError> {
         let (core, id) = (&self.core, end.lease);
         let lease = core.chain.lease(id).await?;
@@ -74,7 +74,7 @@ impl Gasless {
         let refused = || Reply::Refused("this node ends only leases of its own vouchers".to_owned());
         let inner = read_end(&call.call.data).ok_or_else(refused)?;
         let id = inner.lease_end().ok_or_else(refused)?.lease;
-        let voucher = self.core.chain.voucher(account).await.map_err(not_now)?;
+        let voucher = self.core.chain.payments().voucher(account).await.map_err(not_now)?;
         if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker()) {
             return Err(refused());
         }

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use sublet_buyer::hooks::{BuyerHook, Draft};
 use sublet_chain::{ChainError, DepositDigests, TxReport};
-use sublet_core::{Core, EngineError, errands::Courier, moves::inquire, random};
+use sublet_core::{Core, EngineError, moves::inquire, random, relay::EndRelayer};
 use sublet_market::{
     amount::format_amount,
     inquiry::{Inquiry, Reply},
@@ -93,7 +93,7 @@ impl Gasless {
             turn: tokio::sync::Mutex::default(),
             failed: Mutex::default(),
         });
-        core.courier.get_or_init(|| Arc::downgrade(&(Arc::clone(&gasless) as Arc<dyn Courier>)));
+        core.end_relayer.get_or_init(|| Arc::downgrade(&(Arc::clone(&gasless) as Arc<dyn EndRelayer>)));
         gasless
     }
 
@@ -212,7 +212,7 @@ impl Gasless {
         let peers = self.core.p2p.status().await.map(|status| status.peers).unwrap_or_default();
         let mut nodes: Vec<B256> = peers.iter().filter_map(|peer| peer.node).take(MAX_ASKED).collect();
         let enough = nodes.len().saturating_add(MAX_ASKED);
-        for (_, offer) in self.core.market.book().offers() {
+        for (_, offer) in self.core.book.lock().offers() {
             if nodes.len() >= enough {
                 break;
             }
@@ -232,10 +232,10 @@ impl Gasless {
         let (chain, account) = (&self.core.chain, &self.core.account);
         let proof = match direction {
             Direction::Withdrawal => {
-                let signature = account.sign_digest(chain.withdrawal_digest(&order, end)).await?;
+                let signature = account.sign_digest(chain.payments().withdrawal_digest(&order, end)).await?;
                 end.map_or(RelayProof::Withdrawal(signature), |end| RelayProof::End { end, signature })
             }
-            Direction::Deposit => match chain.deposit_digests(&order).await? {
+            Direction::Deposit => match chain.payments().deposit_digests(&order).await? {
                 Some(DepositDigests::Authorization(digest)) => {
                     RelayProof::Authorization(account.sign_digest(digest).await?)
                 }
@@ -289,7 +289,7 @@ impl Gasless {
         if head.number < first {
             return Ok(None);
         }
-        let found = chain.find_relayed(direction, order, (first, head.number)).await?;
+        let found = chain.payments().find_relayed(direction, order, (first, head.number)).await?;
         // An endpoint's logs may lag behind its head.
         let is_over =
             head.timestamp > order.valid_until.saturating_add(self.core.pace.block_time().saturating_mul(2));

@@ -57,7 +57,13 @@ impl Relayer {
         if !self.core.account.has_gas().await.map_err(|e| not_now(&e))? {
             return Err(Reply::NotNow("the relayer has no gas".to_owned()));
         }
-        let fee = self.core.chain.relay_fee(direction, self.native_price).await.map_err(|e| not_now(&e))?;
+        let fee = self
+            .core
+            .chain
+            .payments()
+            .relay_fee(direction, self.native_price)
+            .await
+            .map_err(|e| not_now(&e))?;
         Ok(last.insert((Instant::now(), fee)).1)
     }
 

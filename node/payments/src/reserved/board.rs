@@ -119,7 +119,7 @@ impl Board {
     /// no hours of such a provider back.
     pub(super) async fn blocked_party(&self, lot: &Lot) -> Result<Option<Address>, ChainError> {
         for party in parties(lot) {
-            if self.core.chain.token_blocks(party).await? {
+            if self.core.chain.token().token_blocks(party).await? {
                 return Ok(Some(party));
             }
         }
@@ -135,7 +135,7 @@ impl Board {
         // No account can rent from itself.
         let is_wanted = |lot: &Lot| lot.series.provider != own && wanted(lot);
         let (mut offered, mut known) = (Vec::new(), BTreeMap::<u32, Series>::new());
-        for unsold in chain.reservations_of(chain.deployment().reservations()?).await? {
+        for unsold in chain.reservations().reservations_of(chain.deployment().reservations()?).await? {
             let (source, units, series) = (unsold.id, unsold.units, unsold.series);
             known.insert(series.number, series.clone());
             let price = series.terms.price;
@@ -151,7 +151,9 @@ impl Board {
         }
         let mut claimed = self.claimed(known).await?;
         claimed.retain(|(lot, _)| is_wanted(lot));
-        let backed = cheapest_backed(claimed, |sale| async move { chain.fillable(&sale).await }).await?;
+        let backed =
+            cheapest_backed(claimed, |sale| async move { chain.reservations().fillable(&sale).await })
+                .await?;
         offered.extend(backed.into_iter().filter(|(lot, _)| is_wanted(lot)));
         offered.sort_by_key(|(lot, _)| lot.price);
         Ok(offered)
@@ -165,7 +167,7 @@ impl Board {
         let numbers: BTreeSet<u32> = orders.iter().map(|order| order.sale.id.series).collect();
         let unknown: Vec<u32> = numbers.into_iter().filter(|number| !known.contains_key(number)).collect();
         for some in unknown.chunks(READS_AT_ONCE) {
-            let read = try_join_all(some.iter().map(|number| chain.series(*number))).await?;
+            let read = try_join_all(some.iter().map(|number| chain.reservations().series(*number))).await?;
             known.extend(read.into_iter().flatten().map(|series| (series.number, series)));
         }
         let lot_of = |order: SignedSale| {

@@ -79,7 +79,7 @@ pub(super) fn purchases(core: &Core) -> Result<Vec<Purchase>, EngineError> {
 
 /// This account's redemptions, given its `purchases`.
 pub(super) async fn uses(core: &Core, purchases: &[Purchase]) -> Result<Vec<Use>, EngineError> {
-    let mut own = core.chain.redemptions_of(core.account.maker()).await?;
+    let mut own = core.chain.reservations().redemptions_of(core.account.maker()).await?;
     own.retain(|redemption| redemption.holder == core.account.maker());
     if own.is_empty() {
         return Ok(Vec::new());
@@ -112,7 +112,7 @@ pub(super) fn stored_sales(core: &Core) -> Result<Vec<Sale>, EngineError> {
 
 /// How many units of a sale of this account are left.
 pub(super) async fn units_left(core: &Core, sale: &Sale) -> Result<u32, EngineError> {
-    Ok(core.chain.fillable(&Sale { valid_until: u64::MAX, ..*sale }).await?)
+    Ok(core.chain.reservations().fillable(&Sale { valid_until: u64::MAX, ..*sale }).await?)
 }
 
 /// All that is not over, and what still waits for a refund. Tokens that only wait for their release count as free.
@@ -126,13 +126,13 @@ pub(super) async fn read(core: &Core) -> Result<Vec<Held>, EngineError> {
         let is_chosen = chosen.contains(&id.series);
         Held { id, series, units: 0, free: 0, is_chosen, uses: Vec::new(), sales: Vec::new() }
     };
-    for one in core.chain.reservations_of(core.account.maker()).await? {
+    for one in core.chain.reservations().reservations_of(core.account.maker()).await? {
         all.insert(one.id, Held { units: one.units, free: one.units, ..empty(one.id, one.series) });
     }
     for one in &uses {
         let Redemption { id, units, .. } = one.redemption;
         if !all.contains_key(&id)
-            && let Some(series) = core.chain.series(id.series).await?
+            && let Some(series) = core.chain.reservations().series(id.series).await?
         {
             all.insert(id, empty(id, series));
         }

@@ -94,7 +94,7 @@ impl Issuer {
             unfit_trait(traits).map_or(Ok(()), |name| Err(ReservationError::Trait { name }))
         };
         refuse(&traits)?;
-        let traits = self.provider.offers().series_traits(unit, units, traits).await?;
+        let traits = self.provider.offers.series_traits(unit, units, traits).await?;
         refuse(&traits)?;
         let bond = token.base_units((token.coins(price) * u128::from(bond_bps)).div_ceil(10_000));
         // On the minute, so that people can type the times that they are shown.
@@ -109,24 +109,24 @@ impl Issuer {
         crate::require_funds(&self.core, terms.total_bond()).await?;
         let sent = self
             .provider
-            .set_aside()
+            .set_aside
             .set_series_aside(&terms)
             .await?
             .map_err(|fitting| ReservationError::NoRoom { fitting })?;
         if let Err(error) = self.wallet.pay(terms.total_bond(), ReservationCall::Issue(terms.clone())).await {
             if !matches!(&error, EngineError::Chain(error) if error.is_unclear()) {
-                self.provider.set_aside().forget_series(&sent)?;
+                self.provider.set_aside.forget_series(&sent)?;
             }
             return Err(ReservationError::of_payment(error));
         }
         let made =
-            self.provider.set_aside().read_issued().await?.into_iter().rfind(|one| one.series.terms == terms);
+            self.provider.set_aside.read_issued().await?.into_iter().rfind(|one| one.series.terms == terms);
         Ok(made.ok_or(ReservationError::NotShown)?.series.number)
     }
 
     /// This node's series, the oldest first, each with its unsold tokens.
     pub async fn all(&self) -> Result<Vec<(Issued, Vec<Holding>)>, EngineError> {
-        let issued = self.provider.set_aside().read_issued().await?;
+        let issued = self.provider.set_aside.read_issued().await?;
         let unsold = if issued.is_empty() { Vec::new() } else { self.unsold().await? };
         let of =
             |one: &Issued| unsold.iter().filter(|it| it.id.series == one.series.number).cloned().collect();
@@ -136,15 +136,20 @@ impl Issuer {
     /// Withdraws all that is unsold of a series, and takes its bond back.
     pub async fn retire(&self, number: u32) -> Result<(), EngineError> {
         let _turn = self.wallet.turn().await;
-        if self.provider.set_aside().read_issued().await?.iter().all(|one| one.series.number != number) {
+        if self.provider.set_aside.read_issued().await?.iter().all(|one| one.series.number != number) {
             return Err(ReservationError::NoSeries { number }.into());
         }
         self.retire_unsold(number, usize::MAX).await.map_err(ReservationError::of_payment)?;
-        self.provider.set_aside().read_issued().await.map(drop)
+        self.provider.set_aside.read_issued().await.map(drop)
     }
 
     async fn unsold(&self) -> Result<Vec<Holding>, EngineError> {
-        Ok(self.core.chain.reservations_of(self.core.chain.deployment().reservations()?).await?)
+        Ok(self
+            .core
+            .chain
+            .reservations()
+            .reservations_of(self.core.chain.deployment().reservations()?)
+            .await?)
     }
 
     /// Retires at most `limit` pieces, and returns whether those were all.
@@ -161,7 +166,7 @@ impl Issuer {
 
     /// The offer for a bid behind which tokens of this node stand.
     pub async fn offer_for(&self, bid: B256) -> Reply {
-        match self.provider.offers().private_offer(bid) {
+        match self.provider.offers.private_offer(bid) {
             Some(offer) => Reply::Offer(Box::new(offer)),
             None => self.sign_offer(bid).await.unwrap_or_else(|error| {
                 tracing::warn!(%bid, %error, "cannot serve a redemption");
@@ -171,8 +176,9 @@ impl Issuer {
     }
 
     async fn sign_offer(&self, bid: B256) -> Result<Reply, EngineError> {
-        let issued = self.provider.set_aside().issued().await?;
-        let redemption = if issued.is_empty() { None } else { self.core.chain.redemption(bid).await? };
+        let issued = self.provider.set_aside.issued().await?;
+        let redemption =
+            if issued.is_empty() { None } else { self.core.chain.reservations().redemption(bid).await? };
         let found = redemption.and_then(|it| Some((it, series_of(&issued, &it)?)));
         let Some((redemption, Series { terms, .. })) = found else {
             return Ok(Reply::NotNow("the provider sees no tokens of its own behind this bid".to_owned()));
@@ -186,7 +192,7 @@ impl Issuer {
             return Ok(Reply::NotNow("the reservation has no time left for the shortest lease".to_owned()));
         }
         let what = (terms.unit, redemption.units, terms.traits.clone());
-        let offer = self.provider.offers().sign_private_offer(bid, what, end).await?;
+        let offer = self.provider.offers.sign_private_offer(bid, what, end).await?;
         Ok(Reply::Offer(Box::new(offer)))
     }
 
@@ -195,10 +201,10 @@ impl Issuer {
     }
 
     async fn pass(&self) -> Result<(), EngineError> {
-        let known = self.provider.set_aside().issued().await?;
+        let known = self.provider.set_aside.issued().await?;
         let is_done = |one: &Issued| one.series.claimed == one.series.terms.length;
-        let is_idle = known.iter().all(is_done) && self.provider.set_aside().unconfirmed(&known)?.is_empty();
-        let issued = if is_idle { known } else { self.provider.set_aside().read_issued().await? };
+        let is_idle = known.iter().all(is_done) && self.provider.set_aside.unconfirmed(&known)?.is_empty();
+        let issued = if is_idle { known } else { self.provider.set_aside.read_issued().await? };
         let unserved = if is_idle { Vec::new() } else { self.unserved(&issued).await? };
         for redemption in unserved {
             let Some(series) = series_of(&issued, &redemption) else { continue };
@@ -222,7 +228,7 @@ impl Issuer {
     /// The redemptions of this node's series that have neither an answer nor a lease that became active, the oldest first.
     async fn unserved(&self, issued: &[Issued]) -> Result<Vec<Redemption>, EngineError> {
         let (chain, now) = (&self.core.chain, self.core.now());
-        let mut open = chain.redemptions_of(self.core.account.maker()).await?;
+        let mut open = chain.reservations().redemptions_of(self.core.account.maker()).await?;
         open.retain(|it| !it.answered && now >= it.made_at + ANSWER_AFTER && series_of(issued, it).is_some());
         open.sort_by_key(|it| it.made_at);
         let mut unserved = Vec::new();
@@ -248,7 +254,7 @@ impl Issuer {
             if !owes_nothing && self.wallet.refund(bid).await? {
                 losses::report_refund(core, bid, id)?;
             }
-        } else if is_starting || owes_nothing || self.provider.set_aside().can_serve(&size).await? {
+        } else if is_starting || owes_nothing || self.provider.set_aside.can_serve(&size).await? {
             self.wallet.send(ReservationCall::Answer { bid }).await?;
         } else {
             self.warn_unserved(redemption, "give the host the capacity that it has issued".to_owned())?;

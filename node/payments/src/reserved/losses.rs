@@ -39,7 +39,7 @@ pub(super) async fn find(core: &Core, issued: &[Issued]) -> Result<(), EngineErr
     if voided == last.voided && last.repeat_at.is_none_or(|at| now < at) {
         return Ok(());
     }
-    let mut losses = core.chain.reservation_losses(core.account.maker(), now).await?;
+    let mut losses = core.chain.reservations().reservation_losses(core.account.maker(), now).await?;
     // The account's other nodes report their own.
     losses.retain(|loss| issued.iter().any(|one| one.series.number == loss.id.series));
     for loss in losses {

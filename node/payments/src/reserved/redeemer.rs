@@ -157,12 +157,19 @@ impl Redeemer {
     async fn fetch_offer(&self, buyer: &Buyer, purchase: &Purchase) -> Result<Option<String>, EngineError> {
         let (core, bid) = (&self.core, purchase.id);
         let Some(id) = purchase.policy.reservation else { return Ok(None) };
-        let node = core.chain.series(id.series).await?.ok_or(ReservationError::NotHeld { id })?.terms.node;
+        let node = core
+            .chain
+            .reservations()
+            .series(id.series)
+            .await?
+            .ok_or(ReservationError::NotHeld { id })?
+            .terms
+            .node;
         let inquiry = Inquiry::ReservedOffer { bid };
         Ok(match tokio::time::timeout(ASK_LIMIT, inquire(core, node, bid, &inquiry)).await {
             Ok(Ok((Reply::Offer(offer), _))) => {
                 let rate = nominal_rate(purchase.spec.units);
-                buyer.take_quote(node, bid, *offer, rate).await.err().map(|no| no.detail)
+                buyer.candidates.take_quote(node, bid, *offer, rate).await.err().map(|no| no.detail)
             }
             Ok(Ok((refusal, _))) => Some(refusal.to_string()),
             Ok(Err(error)) => Some(error.to_string()),

@@ -89,7 +89,7 @@ pub(super) async fn find_missed(core: &Core, uses: &[Use]) -> Result<bool, Engin
             continue;
         }
         // It may also never have been mined, or have been released by another node of this account.
-        let found = core.chain.was_refunded(core.account.maker(), bid, one.since).await;
+        let found = core.chain.reservations().was_refunded(core.account.maker(), bid, one.since).await;
         let missed_at = one.missed_at.unwrap_or(now);
         if found
             .inspect_err(|error| tracing::warn!(%bid, %error, "cannot look for a refund"))

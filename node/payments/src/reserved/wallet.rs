@@ -51,7 +51,7 @@ impl Wallet {
     /// Sends a refund, and returns whether it is paid. The first one succeeds without that if the token refuses.
     pub(super) async fn refund(&self, bid: B256) -> Result<bool, EngineError> {
         self.send(ReservationCall::Refund { bid }).await?;
-        Ok(self.core.chain.redemption(bid).await?.is_none())
+        Ok(self.core.chain.reservations().redemption(bid).await?.is_none())
     }
 
     /// Sends a call that can take `amount` and no more.

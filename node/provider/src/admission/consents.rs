@@ -62,7 +62,7 @@ impl Consents {
             max_rate,
             notice,
         };
-        let digest = core.chain.consent_digest(&needed).map_err(|e| busy(&e))?;
+        let digest = core.chain.payments().consent_digest(&needed).map_err(|e| busy(&e))?;
         if signed.consent != needed || signed.signature.recover(digest) != Ok(request.signer) {
             return Err(refuse("the bid's consent is for other terms than this offer's"));
         }

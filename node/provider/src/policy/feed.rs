@@ -83,8 +83,8 @@ impl FeedWatch {
         let at = Instant::now();
         let mut history = self.0.lock().history.clone();
         let read = match settings.max_age {
-            Some(_) => core.chain.price_round(feed).await,
-            None => Box::pin(core.chain.follow_price(feed, &mut history)).await,
+            Some(_) => core.chain.price_feeds().price_round(feed).await,
+            None => Box::pin(core.chain.price_feeds().follow_price(feed, &mut history)).await,
         };
         let max_age = settings.max_age.unwrap_or_else(|| history.max_age()).as_secs();
         let mut state = self.0.lock();

@@ -129,7 +129,7 @@ impl Granted {
         let pass = || async {
             let open = places.granted();
             if !open.is_empty() {
-                self.core.chain.follow_closely();
+                self.core.chain.tempo().follow_closely();
             }
             let mut sure = sure.lock().await;
             sure.retain(|client, _| open.contains(client));
@@ -153,7 +153,7 @@ impl Granted {
         sure: &mut HashMap<(B256, Address), Instant>,
     ) -> HashSet<(B256, Address)> {
         let ask = |(lease, account)| async move {
-            ((lease, account), self.core.chain.roles_of(lease, account).await)
+            ((lease, account), self.core.chain.access().roles_of(lease, account).await)
         };
         let asked: Vec<_> = stream::iter(open).map(ask).buffer_unordered(MAX_ASKED).collect().await;
         let mut over = HashSet::new();

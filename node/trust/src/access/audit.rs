@@ -103,7 +103,7 @@ impl AuditLog {
         let (at, action) = (self.core.now(), action.to_string());
         let Some(left_out) = self.uses.count(lease, account, &action, at) else { return Ok(()) };
         let event = AuditEvent::Used { action, node, left_out };
-        self.core.store.add_to_audit(vec![AuditNote { at, lease, account, event }], None)
+        self.core.store.audit().append(vec![AuditNote { at, lease, account, event }], None)
     }
 
     pub(super) fn note_refusal(
@@ -117,7 +117,8 @@ impl AuditLog {
         let at = self.core.now();
         let Some(left_out) = self.refusals.count(at) else { return };
         let event = AuditEvent::Refused { action: action.to_string(), node, why: clean_text(why), left_out };
-        if let Err(error) = self.core.store.add_to_audit(vec![AuditNote { at, lease, account, event }], None)
+        if let Err(error) =
+            self.core.store.audit().append(vec![AuditNote { at, lease, account, event }], None)
         {
             tracing::warn!(%lease, %account, %error, "cannot note a refusal in the audit log");
         }
@@ -126,7 +127,7 @@ impl AuditLog {
 
 /// Reads what is granted on this node's leases into the audit log, until `stop`.
 pub(super) async fn follow_grants(core: &Core, stop: &CancellationToken) {
-    if !core.chain.has_grants() {
+    if !core.chain.access().has_grants() {
         return stop.cancelled().await;
     }
     let reader = GrantReader { core, read: None, caught_up_at: Instant::now(), watched: HashMap::new() };
@@ -146,7 +147,7 @@ impl Reconciler for GrantReader<'_> {
     type Error = EngineError;
 
     async fn pass(&mut self) -> Result<(), EngineError> {
-        if self.core.chain.is_resting() && self.caught_up_at.elapsed() < READ_AT_REST {
+        if self.core.chain.tempo().is_resting() && self.caught_up_at.elapsed() < READ_AT_REST {
             return Ok(());
         }
         let until = self.read_grants().await?;
@@ -162,7 +163,7 @@ impl GrantReader<'_> {
     /// Reads on as far as the chain is confirmed, and returns how far that is.
     async fn read_grants(&mut self) -> Result<u64, EngineError> {
         let store = &self.core.store;
-        let noted = if self.read.is_none() { store.audit_read_until()? } else { None };
+        let noted = if self.read.is_none() { store.audit().read_until()? } else { None };
         let read = self.read.or(noted).unwrap_or(self.core.chain.deployment().block);
         let mut sure = applied_block(self.core)?;
         if sure <= read {
@@ -180,13 +181,13 @@ impl GrantReader<'_> {
         let mut logs = Vec::new();
         for leases in leases.chunks(LEASES) {
             let (found, until) =
-                self.core.chain.grant_logs(leases.to_vec(), first.max(read + 1), sure).await?;
+                self.core.chain.access().grant_logs(leases.to_vec(), first.max(read + 1), sure).await?;
             logs.extend(found);
             sure = until;
         }
         let notes: Vec<_> = logs.into_iter().filter(|log| log.block <= sure).map(note).collect();
         if !notes.is_empty() || read / NOTED_EVERY < sure / NOTED_EVERY {
-            store.add_to_audit(notes, Some(sure))?;
+            store.audit().append(notes, Some(sure))?;
         }
         self.watched = open;
         Ok(sure)

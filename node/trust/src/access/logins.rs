@@ -53,7 +53,7 @@ pub(super) async fn admit(
     let _turn = LOGINS
         .try_acquire()
         .map_err(|_| Decline::new(DeclineCode::Busy, "others are being let in: try again in a moment"))?;
-    let guest = buyer.guest_at(lease, access.clone());
+    let guest = buyer.connections.guest_at(lease, access.clone());
     guest.run(&script).await.map_err(|error| unable(error.to_string()))?;
     let access = Access { host: HOST.into(), port: SSH_PORT, ..access };
     Ok(Login { access, certificate })

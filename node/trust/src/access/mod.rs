@@ -11,8 +11,12 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use sublet_buyer::Buyer;
 use sublet_chain::Call;
-use sublet_core::{Core, EngineError, error::AccessError, vouchers::NoRole};
-use sublet_market::{Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, given};
+use sublet_core::{
+    Core, EngineError,
+    error::AccessError,
+    vouchers::{NoRole, check_role},
+};
+use sublet_market::{Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, bounds, clean_lines};
 use sublet_store::{ChainLease, Purchase};
 use tokio_util::sync::CancellationToken;
 
@@ -46,7 +50,7 @@ impl Grants {
     pub async fn create_organisation(&self, call: Call) -> Result<Address, EngineError> {
         let report = self.core.account.execute(call).await?;
         // It belongs to the key that has sent the transaction.
-        let made = self.core.chain.organisations_of(self.core.account.key()).await?;
+        let made = self.core.chain.access().organisations_of(self.core.account.key()).await?;
         Ok(made.into_iter().find(|(_, tx)| *tx == report.hash).ok_or(AccessError::OrganisationUnseen)?.0)
     }
 
@@ -58,7 +62,7 @@ impl Grants {
         voucher: Voucher,
         action: GrantedAction,
     ) -> TradeResponse {
-        let Ok((purchase, _)) = self.buyer.running(lease) else {
+        let Ok((purchase, _)) = self.buyer.purchases.running(lease) else {
             if self.is_starting(lease) {
                 let why = "it has not seen the lease begin yet: try again in a moment";
                 return TradeResponse::Declined(Decline::new(DeclineCode::Busy, why));
@@ -66,7 +70,7 @@ impl Grants {
             let why = "this node has not bought a lease with this id, or it is over";
             return TradeResponse::Declined(Decline::new(DeclineCode::NotYours, why));
         };
-        let done = match self.core.check_role(node, lease, &voucher, action.role()).await {
+        let done = match check_role(&self.core.chain, node, lease, &voucher, action.role()).await {
             Ok(()) => self.use_role(node, &purchase, voucher.account, action).await,
             Err(NoRole::NotGranted(why)) => {
                 self.audit.note_refusal(node, lease, voucher.account, &action, &why);
@@ -80,7 +84,7 @@ impl Grants {
     /// Whether a purchase is open, and its lease's start is not confirmed here yet.
     fn is_starting(&self, lease: B256) -> bool {
         let known = self.core.store.find::<ChainLease>(lease.as_slice());
-        self.buyer.purchase_of(lease).is_ok_and(|purchase| purchase.is_open())
+        self.buyer.purchases.get(lease).is_ok_and(|purchase| purchase.is_open())
             && known.is_ok_and(|known| known.is_none_or(|lease| lease.started_at().is_none()))
     }
 
@@ -105,7 +109,7 @@ impl Grants {
                 Ok(TradeResponse::Login(Box::new(logins::admit(&self.buyer, purchase, account, &key).await?)))
             }
             GrantedAction::Console => {
-                let lines = self.buyer.console(lease).await.map_err(failed)?;
+                let lines = self.buyer.purchases.console(lease).await.map_err(failed)?;
                 Ok(TradeResponse::Console(clean_lines(&lines)))
             }
             GrantedAction::Power(power) => {
@@ -115,8 +119,10 @@ impl Grants {
                 Ok(TradeResponse::Noted)
             }
             GrantedAction::TopUp(seconds) => {
-                given::TOP_UP.check(seconds).map_err(|error| failed(error.into()))?;
-                Ok(TradeResponse::Sent(self.buyer.top_up(lease, seconds).await.map_err(failed)?.hash))
+                bounds::TOP_UP.check(seconds).map_err(|error| failed(error.into()))?;
+                Ok(TradeResponse::Sent(
+                    self.buyer.funding.top_up(None, lease, seconds).await.map_err(failed)?.hash,
+                ))
             }
         }
     }

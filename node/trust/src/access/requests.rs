@@ -13,9 +13,10 @@ use super::Grants;
 impl Grants {
     /// Asks the node of another's lease for what a role allows.
     async fn ask_buyer(&self, id: B256, action: GrantedAction) -> Result<TradeResponse, EngineError> {
-        let lease = self.buyer.lease_of_another(id).await?;
+        let lease = self.buyer.tunnels.others.lease(id).await?;
         let node = lease.and_then(|(lease, _)| lease.buyer_node()).ok_or(LeaseError::NoneStarted { id })?;
-        let request = TradeRequest::Granted { lease: id, voucher: self.buyer.voucher().await?, action };
+        let request =
+            TradeRequest::Granted { lease: id, voucher: self.buyer.tunnels.others.voucher().await?, action };
         match self.core.p2p.request(node, Vec::new(), request).await {
             Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => {
                 Err(AccessError::BuyerBusy { why: no.detail }.into())

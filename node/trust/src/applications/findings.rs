@@ -52,7 +52,8 @@ impl Findings {
         epoch: &Epoch,
     ) -> Result<(), EngineError> {
         let (own, news) = (self.core.chain.address(), service.workers.news(self.core.p2p.said()));
-        let slashed = if news.is_empty() { Vec::new() } else { self.core.chain.slashed(version).await? };
+        let slashed =
+            if news.is_empty() { Vec::new() } else { self.core.chain.validators().slashed(version).await? };
         for (place, mut attested) in news {
             slash(&self.core, &attested).await;
             if attested.slot < epoch.startedAt {

@@ -204,7 +204,7 @@ fn script(test: &Probe, secret: B256) -> String {
 /// What a worker's work begins with in a slot, once that has a block.
 pub(super) async fn secret(core: &Core, worker: B256, slot: u64) -> Result<B256, EngineError> {
     for _ in 0..BLOCK_LIMIT {
-        if let Some(block) = core.chain.first_hash_since(slot).await? {
+        if let Some(block) = core.chain.history().first_hash_since(slot).await? {
             return Ok(keccak256([worker.as_slice(), block.as_slice()].concat()));
         }
         sleep(Duration::from_secs(1)).await;

@@ -181,7 +181,7 @@ impl Orchestrator {
 
     async fn pass(self: &Arc<Self>) -> Result<(), EngineError> {
         let Applications { fitness, notices, .. } = &*self.service;
-        let find = || self.core.chain.application(self.settings.application);
+        let find = || self.core.chain.infra().application(self.settings.application);
         let application = self.application.get_or_try_init(find).await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
         self.follow(&epoch)?;

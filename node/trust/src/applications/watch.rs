@@ -131,7 +131,8 @@ impl Reconciler for Passes<'_> {
     type Error = ChainError;
 
     async fn pass(&mut self) -> Result<(), ChainError> {
-        let listed = if self.number == 0 { Some(self.watch.core.chain.applications().await) } else { None };
+        let listed =
+            if self.number == 0 { Some(self.watch.core.chain.infra().applications().await) } else { None };
         self.number = (self.number + 1) % CHAIN_PASSES;
         if let Some(Ok(listed)) = &listed {
             for address in in_turn(listed, &mut self.next) {
@@ -185,7 +186,7 @@ impl WorkerWatch {
     ) -> Result<Option<Watched>, EngineError> {
         let application = match &known {
             Some(known) => known.application.clone(),
-            None => self.core.chain.application(address).await?,
+            None => self.core.chain.infra().application(address).await?,
         };
         let epoch = application.ask(Contract::epochCall {}).await?;
         if epoch.number == 0 {
@@ -335,7 +336,11 @@ impl WorkerWatch {
         secret: B256,
     ) -> Result<Option<String>, EngineError> {
         if let Some((sealed, machine)) = &worker.sealed {
-            let stream = match self.buyer.open_worker(node, worker.id, TunnelTarget::Port(agent::PORT)).await
+            let stream = match self
+                .buyer
+                .tunnels
+                .open_worker(node, worker.id, TunnelTarget::Port(agent::PORT))
+                .await
             {
                 Ok(stream) => stream,
                 Err(error) => return Ok(Some(format!("its report: {error}"))),
@@ -347,7 +352,7 @@ impl WorkerWatch {
         }
         for (number, test) in worker.tests.iter().enumerate() {
             let target = test.port().map_or(TunnelTarget::Trial, TunnelTarget::Port);
-            let mut stream = match self.buyer.open_worker(node, worker.id, target).await {
+            let mut stream = match self.buyer.tunnels.open_worker(node, worker.id, target).await {
                 Ok(stream) => stream,
                 Err(error) => return Ok(Some(format!("{test}: {error}"))),
             };

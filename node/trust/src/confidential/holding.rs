@@ -97,7 +97,7 @@ impl Holding {
             ConfidentialError::ApplicationUnread
         };
         let (chain, host) = (&self.core.chain, Address::from(seat.host.0));
-        let application = chain.application(seat.application.0.into()).await.map_err(unread)?;
+        let application = chain.infra().application(seat.application.0.into()).await.map_err(unread)?;
         let (launch, key) = (release.launch.digest().0.into(), release.attested.claims.share_key.0.0.into());
         if !application.is_release_recorded(host, seat.number, launch, key).await.map_err(unread)? {
             return Err(ConfidentialError::NotRecorded);

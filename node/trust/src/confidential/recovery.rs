@@ -45,7 +45,7 @@ pub(super) async fn recover(
     if !is_marked(&holding.node_secret()?, &launch) {
         return Ok(None);
     }
-    buyer.update(purchase.id, |purchase| {
+    buyer.purchases.update(purchase.id, |purchase| {
         set_launch(&mut purchase.manifest, &launch);
         purchase.access = None;
     })?;

@@ -147,7 +147,7 @@ impl Tenant {
             )?;
         }
         if let Some(script) = set_up::script(&purchase.policy.withheld) {
-            buyer.guest_at(purchase.id, access.clone()).run(&script).await?;
+            buyer.connections.guest_at(purchase.id, access.clone()).run(&script).await?;
         }
         let attestation = Attestation { lease: purchase.id, at: self.core.now(), report, host_key, header };
         self.core.store.put_meta(&Attestation::key(launch), &attestation)?;
@@ -196,7 +196,7 @@ impl Tenant {
         buyer: &Buyer,
         lease: B256,
     ) -> Result<(Purchase, Launch, Rented<'a>), EngineError> {
-        let (purchase, provider) = buyer.running(lease)?;
+        let (purchase, provider) = buyer.purchases.running(lease)?;
         let launch = launch_of(&purchase.manifest).ok_or(ConfidentialError::NotConfidential { lease })?;
         Ok((purchase, launch, Rented { core: &self.core, provider, lease }))
     }
@@ -274,8 +274,11 @@ impl Tenant {
         let former = guest.status().await?.1.ok_or(ConfidentialError::Unexpected)?.record.quorum;
         snapshots::note_holders(buyer, lease, &launch, &former).await?;
         let quorum = quoted(&serde_json::to_string(&quorum).map_err(EngineError::input)?);
-        buyer.run_script(lease, &format!("echo {quorum} | /usr/sbin/sublet-guest reshare\n")).await?;
+        buyer
+            .connections
+            .run_script(lease, &format!("echo {quorum} | /usr/sbin/sublet-guest reshare\n"))
+            .await?;
         // A successor gets the same holders.
-        buyer.update(lease, |purchase| purchase.policy.key_holders = Some(wanted))
+        buyer.purchases.update(lease, |purchase| purchase.policy.key_holders = Some(wanted))
     }
 }

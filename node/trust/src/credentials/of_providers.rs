@@ -121,7 +121,7 @@ impl BuyerHook for Credentials {
     async fn bid_terms(&self, new: &NewBid, terms: TradeTerms) -> Result<TradeTerms, EngineError> {
         let is_judged = !new.policy.require.is_empty() && new.continues.is_none();
         let Some(id) = new.policy.reservation.filter(|_| is_judged) else { return Ok(terms) };
-        let Some(series) = self.core.chain.series(id.series).await? else { return Ok(terms) };
+        let Some(series) = self.core.chain.reservations().series(id.series).await? else { return Ok(terms) };
         match self.lacks(&new.policy, (series.provider, series.terms.node), &series.terms.traits).await? {
             Some(Answer::Declined { code: LACKS, detail }) => Err(CredentialError::Unmet { detail }.into()),
             _ => Ok(terms),

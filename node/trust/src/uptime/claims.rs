@@ -58,7 +58,7 @@ impl Credits<'_> {
             return Ok(());
         };
         let mut windows: BTreeMap<u64, Vec<SlotFinding>> = BTreeMap::new();
-        let slashed = self.core.chain.slashed(terms.version).await?;
+        let slashed = self.core.chain.validators().slashed(terms.version).await?;
         for mut attested in slots {
             if terms.window_of(attested.slot) < oldest {
                 self.forget(&attested)?;
@@ -110,7 +110,7 @@ impl Credits<'_> {
             findings.retain(|finding| finding.slot.saturating_add(terms.slot.into()) <= billed);
         }
         let Decided { missed, confirmed, .. } =
-            self.core.chain.decided(terms.version, lease.id, window).await?;
+            self.core.chain.uptime().decided(terms.version, lease.id, window).await?;
         findings.retain(|finding| (terms.bit_of(finding.slot) & (missed | confirmed)).is_zero());
         let all = findings.iter().fold(missed, |all, finding| all | terms.bit_of(finding.slot));
         let secs = terms.owed(all.count_ones()).saturating_sub(terms.owed(missed.count_ones()));
@@ -151,10 +151,16 @@ impl Credits<'_> {
         let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(None) };
         let slot = terms.slot_at(since).saturating_add(terms.slot.into());
         let end = slot.saturating_add(terms.slot.into());
-        let counts = (1..=slot).contains(&self.core.chain.counts_from(terms.version, id).await?)
+        let counts = (1..=slot).contains(&self.core.chain.uptime().counts_from(terms.version, id).await?)
             && end <= lease.view.funded_until.into();
-        let missed =
-            self.core.chain.decided(terms.version, id, terms.window_of(slot)).await?.missed.count_ones();
+        let missed = self
+            .core
+            .chain
+            .uptime()
+            .decided(terms.version, id, terms.window_of(slot))
+            .await?
+            .missed
+            .count_ones();
         let is_owed = terms.owed(missed.saturating_add(1)) > terms.owed(missed);
         let has_validators = self.registry.needed_now(id, &terms).await? > 0;
         Ok((counts && is_owed && has_validators).then(|| end.saturating_add(LATE)))
@@ -162,7 +168,7 @@ impl Credits<'_> {
 
     async fn confirm(&self, lease: B256, terms: &Judged, finding: SlotFinding) -> Result<(), EngineError> {
         let Decided { missed, confirmed, .. } =
-            self.core.chain.decided(terms.version, lease, terms.window_of(finding.slot)).await?;
+            self.core.chain.uptime().decided(terms.version, lease, terms.window_of(finding.slot)).await?;
         if !(terms.bit_of(finding.slot) & (missed | confirmed)).is_zero() {
             return Ok(());
         }
@@ -188,7 +194,7 @@ fn can_be_credited(lease: &ChainLease, version: Version) -> bool {
 /// Makes sure that the contract can check the committee of a slot: the first version has to be shown a block.
 pub(crate) async fn draw(core: &Core, version: Version, slot: u64) -> Result<(), EngineError> {
     if version == Version::First
-        && let Some(call) = core.chain.undrawn(epoch_of(slot)).await?
+        && let Some(call) = core.chain.validators().undrawn(epoch_of(slot)).await?
     {
         core.account.execute(version.call(call)).await?;
     }
@@ -199,7 +205,8 @@ pub(crate) async fn draw(core: &Core, version: Version, slot: u64) -> Result<(),
 pub(crate) async fn slash(core: &Core, attested: &Attested) {
     let Some((validator, one, other)) = attested.contradiction() else { return };
     for version in core.chain.deployment().versions() {
-        if matches!(core.chain.validator(*version, validator).await, Ok((false, 0, _)) | Err(_)) {
+        if matches!(core.chain.validators().validator(*version, validator).await, Ok((false, 0, _)) | Err(_))
+        {
             continue;
         }
         match core.account.execute(version.call(TrustCall::Slash { one, other })).await {

@@ -50,7 +50,7 @@ impl Deposits<'_> {
     }
 
     async fn begin(&self, version: Version, lease: B256) -> Result<(), EngineError> {
-        if self.core.chain.counts_from(version, lease).await? == 0 {
+        if self.core.chain.uptime().counts_from(version, lease).await? == 0 {
             let done = self.core.account.execute(version.call(TrustCall::Begin { lease })).await?;
             tracing::info!(%lease, tx = %done.hash, "validators look at a machine from the second next epoch on");
         }
@@ -84,7 +84,7 @@ impl Deposits<'_> {
         let maker = self.core.account.maker();
         let key = self.core.account.key();
         if wanted > 0 {
-            let Funds { amount, free_at } = self.core.chain.funds_of(version, maker).await?;
+            let Funds { amount, free_at } = self.core.chain.uptime().funds_of(version, maker).await?;
             let beyond = if amount < wanted { self.deposits_beyond_budgets(version).await? } else { 0 };
             let missing = wanted.saturating_sub(beyond).saturating_sub(amount);
             if missing > 0 || free_at > 0 {
@@ -94,7 +94,7 @@ impl Deposits<'_> {
         if wanted > 0 && key == maker {
             return Ok(());
         }
-        let Funds { amount: worth, free_at } = self.core.chain.funds_of(version, key).await?;
+        let Funds { amount: worth, free_at } = self.core.chain.uptime().funds_of(version, key).await?;
         let call = match free_at {
             _ if worth == 0 => return Ok(()),
             0 => TrustCall::Release { worth },
@@ -145,7 +145,8 @@ impl Deposits<'_> {
             };
             let mut needed = cost.deposit;
             for window in terms.window_of(start)..=terms.window_of(now) {
-                let payouts = self.core.chain.decided(version, lease.id, window).await?.paid.count_ones();
+                let payouts =
+                    self.core.chain.uptime().decided(version, lease.id, window).await?.paid.count_ones();
                 needed = needed.saturating_add(cost.deposit.saturating_mul(payouts as u128));
             }
             if needed > cost.validators() {

@@ -74,7 +74,7 @@ impl Exposure {
 
     /// The content of an [`Exposure`], if a pause is due. `unsold` are the units that the offer has left.
     async fn excess(core: &Core, terms: &SlaTerms, unsold: u32) -> Result<Option<(u64, u128)>, EngineError> {
-        let credited = core.chain.record_of(core.account.maker()).await?.credited;
+        let credited = core.chain.uptime().record_of(core.account.maker()).await?.credited;
         let stored = core.store.meta::<Vec<Reading>>(READINGS_KEY)?.unwrap_or_default();
         let readings = with_reading(stored.clone(), Reading { at: core.now(), credited });
         if readings != stored {
@@ -87,7 +87,7 @@ impl Exposure {
             |one: &Promise| one.holds_capacity() && !arbiter_of(&one.offer.order.traits).is_zero();
         let sold = u128::try_from(core.store.all_where(is_promised)?.len()).unwrap_or(u128::MAX);
         let allowances = sold.saturating_add(unsold.into()).saturating_mul(ALLOWANCES_PER_MACHINE);
-        let most = core.chain.backing(terms).await?.saturating_mul(allowances);
+        let most = core.chain.uptime().backing(terms).await?.saturating_mul(allowances);
         let paid = credited.saturating_sub(first.credited);
         // Without validators, a new lease can cost nothing.
         Ok((most > 0 && paid > most).then(|| (first.at.saturating_add(WEEK), paid)))

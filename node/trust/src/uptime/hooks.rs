@@ -66,7 +66,7 @@ impl ProviderHook for UptimeService {
     async fn offer_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         let Some((terms, arbiter)) = arbiter_for(&self.core, &traits).await? else { return Ok(traits) };
         let version = self.core.chain.deployment().newest();
-        if self.core.chain.terms_of(version, arbiter).await?.is_none() {
+        if self.core.chain.uptime().terms_of(version, arbiter).await?.is_none() {
             let made = self.core.account.execute(version.call(TrustCall::Offer { terms })).await?;
             tracing::info!(%terms, %arbiter, tx = %made.hash, "made the arbiter of new terms of service");
         }
@@ -101,7 +101,7 @@ impl ProviderHook for UptimeService {
 async fn arbiter_for(core: &Core, traits: &Traits) -> Result<Option<(SlaTerms, Address)>, EngineError> {
     let terms = SlaTerms::of(traits).map_err(EngineError::input)?;
     let Some(terms) = terms else { return Ok(None) };
-    match core.chain.arbiter_of(&terms).await {
+    match core.chain.uptime().arbiter_of(&terms).await {
         Ok(arbiter) => Ok(Some((terms, arbiter))),
         Err(error @ ChainError::NoCompanion { .. }) => Err(UptimeError::NoArbiter(error).into()),
         Err(error) => Err(error.into()),

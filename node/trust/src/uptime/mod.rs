@@ -30,8 +30,6 @@ use sublet_chain::{Committees, Version};
 use sublet_core::{Core, EngineError};
 use sublet_market::sla::{Attestation, EPOCH, SlaTerms, seats};
 
-pub use self::judge::judge;
-pub(crate) use self::quorum::agreed;
 pub use self::{
     attestations::Attestations,
     reconciler::run as run_claims,

@@ -112,7 +112,7 @@ impl<'a> Earnings<'a> {
             }
         }
         let (mut votes, slashed) =
-            (self.core.p2p.said().of_slot(lease, slot), self.core.chain.slashed(version).await?);
+            (self.core.p2p.said().of_slot(lease, slot), self.core.chain.validators().slashed(version).await?);
         votes.retain(|(validator, _)| !slashed.contains(validator));
         let attested = Attested { lease, slot, votes };
         let committees = self.registry.committees(version, epoch_of(slot)).await?;
@@ -141,12 +141,12 @@ impl<'a> Earnings<'a> {
     ) -> Result<Claim, EngineError> {
         let Facts { terms, buyer, .. } = facts;
         let (version, slot, now) = (terms.version, finding.slot, self.core.now());
-        let paid = self.core.chain.decided(version, lease, terms.window_of(slot)).await?.paid;
+        let paid = self.core.chain.uptime().decided(version, lease, terms.window_of(slot)).await?.paid;
         let was_paid = !(paid & terms.bit_of(slot)).is_zero();
         if was_paid && version == Version::First {
             return Ok(Claim::Settled);
         }
-        let deposit = self.core.chain.funds_of(version, *buyer).await?.amount;
+        let deposit = self.core.chain.uptime().funds_of(version, *buyer).await?.amount;
         let voters = u128::try_from(finding.votes.len()).unwrap_or(u128::MAX);
         let earners = deposit.checked_div(share).unwrap_or(voters).min(voters);
         if earners == 0 {
@@ -178,7 +178,9 @@ impl<'a> Earnings<'a> {
         if let Some(seed) = self.seeds.get(&(epoch, version)) {
             return Ok(Some(*seed));
         }
-        let Some(seed) = self.core.chain.epoch_seed(version, epoch).await? else { return Ok(None) };
+        let Some(seed) = self.core.chain.validators().epoch_seed(version, epoch).await? else {
+            return Ok(None);
+        };
         self.seeds.insert((epoch, version), seed);
         while self.seeds.len() > MOST_EPOCHS {
             self.seeds.pop_first();

@@ -71,7 +71,7 @@ impl Registry {
         if let Some(found) = known().get(&(epoch, version)) {
             return Ok(Arc::clone(found));
         }
-        let found = self.core.chain.committees(version, epoch).await?;
+        let found = self.core.chain.validators().committees(version, epoch).await?;
         let found = Arc::new(found.ok_or(UptimeError::EpochNotBegun { epoch })?);
         let mut epochs = known();
         epochs.insert((epoch, version), Arc::clone(&found));
@@ -130,7 +130,7 @@ impl Registry {
             return Ok(Some(*found));
         }
         for &version in self.core.chain.deployment().versions().iter().rev() {
-            let Some(terms) = self.core.chain.terms_of(version, arbiter).await? else { continue };
+            let Some(terms) = self.core.chain.uptime().terms_of(version, arbiter).await? else { continue };
             let mut all = known();
             if all.len() >= MAX_TERMS {
                 all.clear();
@@ -180,10 +180,13 @@ impl Registry {
             leases.iter().filter(is_new).take(AT_ONCE).copied().collect()
         };
         if !new.is_empty() {
-            for (lease, (view, arbiter)) in new.iter().zip(self.core.chain.judged_leases(new.clone()).await?)
+            for (lease, (view, arbiter)) in
+                new.iter().zip(self.core.chain.uptime().judged_leases(new.clone()).await?)
             {
                 let from = match self.terms_of(arbiter).await? {
-                    Some(terms) => Some((terms, self.core.chain.counts_from(terms.version, *lease).await?)),
+                    Some(terms) => {
+                        Some((terms, self.core.chain.uptime().counts_from(terms.version, *lease).await?))
+                    }
                     None => None,
                 };
                 let facts = from.filter(|(_, from)| *from > 0).map(|(terms, from)| Facts {

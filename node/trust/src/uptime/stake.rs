@@ -96,12 +96,12 @@ impl<'a> Stakes<'a> {
                     .to_owned(),
             ));
         }
-        let (is_seated, free_at, _) = chain.validator(Version::Second, key).await?;
+        let (is_seated, free_at, _) = chain.validators().validator(Version::Second, key).await?;
         let is_wanted = self.wanted_versions().await?.contains(&Version::Second);
         if is_seated || free_at == 0 || !is_wanted {
             return Ok(None);
         }
-        let left = format_amount(chain.stake_of(key).await?.0);
+        let left = format_amount(chain.validators().stake_of(key).await?.0);
         Ok(Some(format!(
             "this validator has left, or was put out for missed reveals: {left} come back within a week, and it joins again then"
         )))
@@ -118,7 +118,7 @@ impl<'a> Stakes<'a> {
         }
         let mut seated = Vec::new();
         for version in chain.deployment().versions() {
-            if chain.validator(*version, key).await?.0 {
+            if chain.validators().validator(*version, key).await?.0 {
                 seated.push(*version);
             }
         }
@@ -127,7 +127,8 @@ impl<'a> Stakes<'a> {
 
     async fn join_or_leave(&mut self, version: Version, stay: bool) -> Result<(), EngineError> {
         let core = self.core;
-        let (is_seated, free_at, coins) = core.chain.validator(version, core.account.key()).await?;
+        let (is_seated, free_at, coins) =
+            core.chain.validators().validator(version, core.account.key()).await?;
         let is_free = free_at > 0 && free_at <= core.now();
         let calls = match (stay, is_seated) {
             (_, false) if is_free => vec![TrustCall::TakeStake],
@@ -146,7 +147,7 @@ impl<'a> Stakes<'a> {
     async fn joining(&mut self, version: Version, coins: U256) -> Result<Vec<TrustCall>, EngineError> {
         let core = self.core;
         let key = core.account.key();
-        if core.chain.slashed(version).await?.contains(&key) {
+        if core.chain.validators().slashed(version).await?.contains(&key) {
             return Err(UptimeError::StakeBurned { key }.into());
         }
         let stake = core.chain.deployment().unit().base_units(coins.saturating_to());
@@ -157,7 +158,7 @@ impl<'a> Stakes<'a> {
         let join = match version {
             Version::First => TrustCall::Join,
             Version::Second => {
-                let number = core.chain.stake_of(key).await?.1.saturating_add(1);
+                let number = core.chain.validators().stake_of(key).await?.1.saturating_add(1);
                 TrustCall::JoinWith { commitment: self.chain_of(number).await?.commitment() }
             }
         };
@@ -170,7 +171,7 @@ impl<'a> Stakes<'a> {
         if core.chain.deployment().newest() == Version::First || self.revealed >= epoch_of(core.now()) {
             return Ok(());
         }
-        let (epoch, duty) = core.chain.duty(core.account.key()).await?;
+        let (epoch, duty) = core.chain.validators().duty(core.account.key()).await?;
         if let Some(Duty { commitment, stake }) = duty {
             match self.chain_of(stake).await?.before(commitment) {
                 Some(link) => {

@@ -105,7 +105,7 @@ impl<'a> Totals<'a> {
             self.core.store.put_meta(COUNTED_KEY, &newest)?;
         }
         for (provider, uptime) in found {
-            self.core.store.count_uptime(provider, uptime, now)?;
+            self.core.store.uptime().count(provider, uptime, now)?;
         }
         Ok(())
     }
@@ -117,7 +117,7 @@ impl UptimeService {
     /// # Errors
     /// The store fails.
     pub fn uptimes(&self) -> Result<HashMap<Address, Uptime>, EngineError> {
-        Ok(self.core.store.uptimes(self.core.now())?)
+        Ok(self.core.store.uptime().totals(self.core.now())?)
     }
 
     /// What committees have found of a machine of ours; `None` where its lease has no terms of service.
@@ -133,7 +133,7 @@ impl UptimeService {
             _ => lease.view.funded_until.into(),
         };
         let end = terms.slot_at(end);
-        let from = self.core.chain.counts_from(terms.version, id).await?;
+        let from = self.core.chain.uptime().counts_from(terms.version, id).await?;
         let mut slots = Vec::new();
         let first = end.saturating_sub(length.saturating_mul(SHOWN)).max(from);
         let mut slot = if from == 0 { end } else { terms.slot_at(first.saturating_add(length - 1)) };
@@ -141,7 +141,8 @@ impl UptimeService {
             slots.push(self.shown(id, slot, &terms).await?);
             slot = slot.saturating_add(length);
         }
-        let decided = self.core.chain.decided(terms.version, id, terms.window_of(self.core.now())).await?;
+        let decided =
+            self.core.chain.uptime().decided(terms.version, id, terms.window_of(self.core.now())).await?;
         Ok(Some(MachineUptime { terms: *terms, from, slots, credited: decided.missed.count_ones() }))
     }
 

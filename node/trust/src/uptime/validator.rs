@@ -179,7 +179,7 @@ impl Validator {
     }
 
     async fn read_news(&self, memory: &mut Memory) -> Result<(), EngineError> {
-        let news = self.core.chain.trust_news(memory.next_block, applied_block(&self.core)?).await?;
+        let news = self.core.chain.uptime().trust_news(memory.next_block, applied_block(&self.core)?).await?;
         let is_due = memory.next_block / STORED_EVERY < news.next_block / STORED_EVERY;
         memory.next_block = news.next_block;
         if memory.opened.len() > MOST_OPENED {
@@ -235,7 +235,8 @@ impl Validator {
         while !memory.begun.is_empty() {
             let part: Vec<(B256, u64)> = memory.begun.iter().take(AT_ONCE).copied().collect();
             let ids = part.iter().map(|(lease, _)| *lease).collect();
-            for ((lease, from), (view, arbiter)) in part.iter().zip(self.core.chain.judged_leases(ids).await?)
+            for ((lease, from), (view, arbiter)) in
+                part.iter().zip(self.core.chain.uptime().judged_leases(ids).await?)
             {
                 let Some(nodes) = memory.opened.remove(lease) else { continue };
                 if view.state == LeaseState::Active
@@ -266,7 +267,7 @@ impl Validator {
         if ids.is_empty() {
             return Ok(());
         }
-        for (lease, (view, _)) in ids.iter().zip(self.core.chain.judged_leases(ids.clone()).await?) {
+        for (lease, (view, _)) in ids.iter().zip(self.core.chain.uptime().judged_leases(ids.clone()).await?) {
             let until = u64::from(view.funded_until);
             if view.state == LeaseState::Ended || until < now {
                 self.over.lock().insert(*lease);
@@ -280,7 +281,7 @@ impl Validator {
     /// Looks once, and says what it found.
     async fn look(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
         let Watched { nodes, buyer, rate, terms, .. } = watched;
-        let funds = self.core.chain.funds_of(terms.version, buyer).await;
+        let funds = self.core.chain.uptime().funds_of(terms.version, buyer).await;
         if funds.is_ok_and(|funds| funds.counted() < terms.pay(rate)) {
             tracing::debug!(%lease, slot, %buyer, "nobody pays for a look at this machine");
             return JobEnd::Done;
@@ -288,7 +289,7 @@ impl Validator {
         let (begun, moment) = (Instant::now(), self.core.now());
         let limit = Duration::from_millis(terms.latency_ms.into());
         let visit = async {
-            let mut stream = self.buyer.open_probe(nodes.provider, lease).await?;
+            let mut stream = self.buyer.tunnels.open_probe(nodes.provider, lease).await?;
             key_exchange::exchange(&mut stream)
                 .await
                 .map_err(|error| EngineError::from(UptimeError::KeyExchange(error)))

@@ -19,7 +19,8 @@ pub(super) async fn of_deposit(core: &Core, draft: &Draft<'_>) -> Result<Option<
     }
     let open = core.store.all::<Purchase>()?.into_iter().filter(Purchase::is_open);
     let wanted = open.filter_map(|one| one.validators_deposit).fold(deposit, u128::saturating_add);
-    let held = core.chain.funds_of(core.chain.deployment().newest(), core.account.maker()).await?.amount;
+    let held =
+        core.chain.uptime().funds_of(core.chain.deployment().newest(), core.account.maker()).await?.amount;
     let wallet = core.chain.balances(core.account.key()).await?.wallet;
     let spare = free.saturating_add(wallet).saturating_sub(needed);
     let missing = wanted.saturating_sub(held).saturating_sub(spare);
@@ -64,7 +65,7 @@ async fn of_backing(core: &Core, terms: &SlaTerms, rate: u64) -> Option<String> 
     if usize::from(terms.committee) < LEAST_SEATS {
         return Some(format!("a committee needs {LEAST_SEATS} slots: the uptime promise pays nothing"));
     }
-    let most = core.chain.backing(terms).await.ok()?;
+    let most = core.chain.uptime().backing(terms).await.ok()?;
     (1..u128::from(rate).saturating_mul(3_600)).contains(&most).then(|| {
         format!(
             "the validators' stake backs credits of {} a week from one provider, less than an hour of this rent",

@@ -63,7 +63,7 @@ impl Reconciler for Schedule {
     async fn pass(&mut self) -> Result<(), EngineError> {
         self.pause = PAUSE_AFTER_FAILURE;
         let core = &self.anchors.core;
-        let last = core.store.last_anchored_at()?.unwrap_or(0);
+        let last = core.store.usage().last_anchored_at()?.unwrap_or(0);
         let is_due = core.now() >= last.saturating_add(self.every.as_secs());
         let is_empty = is_due && self.anchors.anchor_usage().await?.is_none();
         self.pause = if is_empty { PAUSE_WITHOUT_RECORDS } else { LOOK_EVERY };
@@ -95,7 +95,7 @@ impl Anchors {
     /// The network has no Ledger, or the transaction fails.
     pub async fn anchor_usage(&self) -> Result<Option<UsageAnchor>, EngineError> {
         let _turn = self.anchoring.lock().await;
-        let logs = self.core.store.usage_logs_to_anchor()?;
+        let logs = self.core.store.usage().logs_to_anchor()?;
         let earlier = anchors_over(&self.core.store, &logs)?;
         let pending = earlier.iter().find(|anchor| anchor.tx.is_none()).cloned();
         let mut anchor = match pending {
@@ -129,7 +129,7 @@ impl Anchors {
         }
         let first = |log: &UsageLog| done.get(&log.lease).copied().unwrap_or(0);
         let (new, anchored): (Vec<_>, Vec<_>) = logs.into_iter().partition(|log| first(log) < log.next);
-        self.core.store.mark_anchored(&anchored)?;
+        self.core.store.usage().mark_anchored(&anchored)?;
         let leases: Vec<_> = new.iter().map(|log| (log.lease, first(log), log.next)).collect();
         let digests = digests(&self.core.store, &self.core.chain.domain(), &leases)?;
         let (at, account) = (self.core.now(), self.core.account.key());
@@ -145,14 +145,14 @@ fn anchors_over(store: &Store, logs: &[UsageLog]) -> Result<Vec<UsageAnchor>, St
         let lease = store.find::<ChainLease>(log.lease.as_slice())?;
         oldest = oldest.min(lease.and_then(|lease| lease.started_at()).unwrap_or(0));
     }
-    store.anchors_since(oldest.saturating_sub(CLOCK_MARGIN))
+    store.usage().anchors_since(oldest.saturating_sub(CLOCK_MARGIN))
 }
 
 /// The digests of the records that an anchor is over.
 fn digests(store: &Store, domain: &Domain, leases: &[(B256, u64, u64)]) -> Result<Vec<B256>, StoreError> {
     let mut digests = Vec::new();
     for (lease, first, end) in leases {
-        let records = store.usage_of(*lease)?.into_iter().map(|entry| entry.signed.record);
+        let records = store.usage().of_lease(*lease)?.into_iter().map(|entry| entry.signed.record);
         let meant = records.filter(|record| (*first..*end).contains(&record.number));
         digests.extend(meant.map(|record| record.digest(domain)));
     }
@@ -170,7 +170,7 @@ pub fn prove(
     number: u64,
 ) -> Result<UsageProof, EngineError> {
     let known = store.find::<ChainLease>(lease.as_slice())?;
-    let (Some(entry), Some(ChainLease { view, .. })) = (store.usage_entry(lease, number)?, known) else {
+    let (Some(entry), Some(ChainLease { view, .. })) = (store.usage().entry(lease, number)?, known) else {
         return Err(UsageError::NoRecord { number, lease }.into());
     };
     let covers = |anchor: &UsageAnchor| {

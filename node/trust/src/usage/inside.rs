@@ -21,7 +21,8 @@ const NO_DISKS: [&str; 6] = ["loop", "ram", "zram", "sr", "fd", "dm-"];
 /// # Errors
 /// When this node cannot log in to the machine, or it says nothing that makes sense.
 pub async fn counters_of(buyer: &Buyer, lease: B256) -> Result<Usage, EngineError> {
-    read(&buyer.run_script(lease, QUESTION).await?).ok_or_else(|| EngineError::from(AccessError::NoUsage))
+    read(&buyer.connections.run_script(lease, QUESTION).await?)
+        .ok_or_else(|| EngineError::from(AccessError::NoUsage))
 }
 
 /// The kernel's counters. They are the tenant's word to itself: nothing is paid by them.

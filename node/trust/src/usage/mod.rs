@@ -18,5 +18,5 @@ use sublet_store::{ChainLease, Store, StoreError};
 pub fn chain(store: &Store, domain: Domain, lease: B256) -> Result<Option<UsageChain>, StoreError> {
     let Some(ChainLease { view, .. }) = store.find(lease.as_slice())? else { return Ok(None) };
     let (buyer, provider) = (view.buyer, view.provider);
-    Ok(Some(UsageChain { domain, lease, buyer, provider, records: store.usage_of(lease)? }))
+    Ok(Some(UsageChain { domain, lease, buyer, provider, records: store.usage().of_lease(lease)? }))
 }

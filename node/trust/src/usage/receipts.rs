@@ -100,7 +100,7 @@ impl Receipts {
 
     /// Removes the records of long ago, of leases that this node bought and of those that it sold.
     pub fn forget_old_usage(&self) {
-        match self.core.store.forget_usage_before(self.core.now().saturating_sub(KEPT_FOR)) {
+        match self.core.store.usage().forget_before(self.core.now().saturating_sub(KEPT_FOR)) {
             Ok(0) => {}
             Ok(leases) => tracing::info!(leases, "removed usage records that are older than 400 days"),
             Err(error) => {
@@ -156,14 +156,14 @@ impl Receipts {
         if record.number < log.next {
             // The answer may have been lost; but nobody signs twice for one time.
             let known =
-                store.usage_entry(lease.id, record.number)?.filter(|known| known.signed.record == *record);
+                store.usage().entry(lease.id, record.number)?.filter(|known| known.signed.record == *record);
             return match known.and_then(|known| known.receipt) {
                 Some(receipt) => Ok(Ok(receipt)),
                 None => malformed("another record with this number was signed before"),
             };
         }
         let before = match log.next.checked_sub(1) {
-            Some(number) => store.usage_entry(lease.id, number)?.map(|known| known.signed.record),
+            Some(number) => store.usage().entry(lease.id, number)?.map(|known| known.signed.record),
             None => None,
         };
         // Where records are missing here, which an older backup explains, it cannot be compared with the one before.
@@ -207,7 +207,7 @@ impl Receipts {
         let now = self.core.now();
         // What went through after the counters were read is in the next record. After the last one there is none.
         let earlier = if log.ask_after <= record.until { log.tunnel_bytes } else { 0 };
-        log.tunnel_bytes = log.tunnel_bytes.saturating_add(self.buyer.carried.take(lease.id));
+        log.tunnel_bytes = log.tunnel_bytes.saturating_add(self.buyer.connections.carried.take(lease.id));
         log.ask_after = now;
         let sold = purchase.and_then(|purchase| purchase.offer.as_ref()).map(|offer| offer.order.unit.vcpus);
         let units = purchase.map_or(1, |purchase| purchase.spec.units);
@@ -216,7 +216,7 @@ impl Receipts {
             started_at: lease.started_at().unwrap_or(record.from),
             // One that cannot be told is not held against it.
             vcpus: sold.map_or(u64::from(u32::MAX), |vcpus| u64::from(vcpus).saturating_mul(units.into())),
-            missed: self.buyer.missed(lease.id),
+            missed: self.buyer.machines.missed(lease.id),
             stopped: purchase.is_some_and(|purchase| purchase.stopped),
             tunnel_bytes: if record.last { log.tunnel_bytes } else { earlier },
         }

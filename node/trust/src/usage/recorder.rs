@@ -69,7 +69,10 @@ impl Recorder {
     pub async fn run(&self, readings: &dyn Readings, stop: &CancellationToken) {
         let pass = || async {
             let made = self.make_due_records(readings).await;
-            made.and(stop.run_until_cancelled(self.send_records()).await.unwrap_or(Ok(())))
+            if let Some(Err(error)) = stop.run_until_cancelled(self.send_records()).await {
+                tracing::warn!(%error, "cannot send usage records; trying again");
+            }
+            made
         };
         Runner::every(LOOK_EVERY, stop).woken_by(&self.recorded).run("usage records", pass).await;
     }
@@ -111,7 +114,7 @@ impl Recorder {
             None => UsageLog::new(id),
         };
         let before = match log.next.checked_sub(1) {
-            Some(number) => store.usage_entry(id, number)?.map(|entry| entry.signed.record),
+            Some(number) => store.usage().entry(id, number)?.map(|entry| entry.signed.record),
             None => None,
         };
         let usage = match readings.usage(id).await {
@@ -171,7 +174,7 @@ impl Recorder {
     /// Sends a buyer's node what it has not answered, in order.
     async fn send_to(&self, node: B256, log: UsageLog) -> Result<(), EngineError> {
         for number in (log.answered..log.next).take(MOST_AT_ONCE) {
-            let Some(entry) = self.core.store.usage_entry(log.lease, number)? else { return Ok(()) };
+            let Some(entry) = self.core.store.usage().entry(log.lease, number)? else { return Ok(()) };
             let request = TradeRequest::Usage(entry.signed);
             let trouble = match self.core.p2p.request(node, Vec::new(), request).await {
                 Ok(TradeResponse::Receipt(receipt)) => {
@@ -211,7 +214,7 @@ impl Recorder {
                 "the buyer of a lease disputes a usage record"
             );
         }
-        self.core.store.update_usage(record.lease, record.number, |entry| entry.receipt = Some(receipt))?;
+        self.core.store.usage().update(record.lease, record.number, |entry| entry.receipt = Some(receipt))?;
         Ok(())
     }
 }

@@ -123,7 +123,7 @@ impl Records {
 
     /// Reports, once, that a volume's backups lack something from the chain time `since` on.
     pub(super) fn raise(&self, name: &str, since: u64, what: &str) -> Result<(), VolumeError> {
-        Ok(self.0.store.raise(&Incident {
+        Ok(self.0.store.incidents().raise(&Incident {
             kind: VOLUME_BEHIND.to_owned(),
             subject: format!("{name}@{since}"),
             at: self.0.now(),

@@ -19,7 +19,7 @@ pub(super) fn check_plan(buyer: &Buyer, volume: &Volume, plan: StoragePlan) -> R
     }
     match plan.copies.saturating_sub(volume.plan().map_or(0, |old| old.copies)) {
         0 => Ok(()),
-        new => Ok(buyer.check_budget_of_terms(&renter::terms(plan)?, new.into())?),
+        new => Ok(buyer.bids.check_budget_of_terms(&renter::terms(plan)?, new.into())?),
     }
 }
 

@@ -44,7 +44,8 @@ impl Transfer<'_> {
         let port = PORTS.start + u16::from_be_bytes(random()?) % (PORTS.end - PORTS.start);
         let forward = ReverseForward { port, to: self.buyer.core().restic.serve(&session).await? };
         let script = order.script(self.volume, self.holder, &session.url(port));
-        let run = async { self.buyer.guest(self.holder.lease)?.run_forwarding(&script, forward).await };
+        let run =
+            async { self.buyer.connections.guest(self.holder.lease)?.run_forwarding(&script, forward).await };
         let output = tokio::select! {
             biased;
             output = run => output.map_err(Interruption::Guest),
@@ -73,7 +74,7 @@ impl Transfer<'_> {
                 return Interruption::TooSlow;
             }
             if action == Action::Attach
-                && self.buyer.purchase_of(self.holder.lease).is_ok_and(|it| it.ending.is_some())
+                && self.buyer.purchases.get(self.holder.lease).is_ok_and(|it| it.ending.is_some())
             {
                 return Interruption::LeaseEnding;
             }

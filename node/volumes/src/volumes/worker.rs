@@ -52,7 +52,7 @@ impl Worker {
         ) {
             Step::Run(Work::Backup)
                 if volume.backup_requests == 0
-                    && volume.holder.as_ref().is_some_and(|it| self.buyer.is_migrating(it.lease)) =>
+                    && volume.holder.as_ref().is_some_and(|it| self.buyer.machines.is_away(it.lease)) =>
             {
                 Step::Wait
             }

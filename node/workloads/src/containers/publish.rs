@@ -46,7 +46,7 @@ impl Workloads {
 
     /// Opens the ports that the machine lacks. Those of earlier revisions stay open, with nothing behind them.
     pub(super) async fn open_ports(&self, workload: &Workload, lease: B256) -> Result<(), EngineError> {
-        let open = workload.ports.without(&self.buyer.purchase_of(lease)?.open_ports());
+        let open = workload.ports.without(&self.buyer.purchases.get(lease)?.open_ports());
         if !open.is_empty() {
             Box::pin(self.buyer.change_ports(lease, &PortChange { open, ..PortChange::default() })).await?;
         }
@@ -68,7 +68,7 @@ impl Workloads {
         if std::mem::take(&mut seen.has_routes) {
             seen.addresses.clear();
         }
-        if takes_routes(&self.buyer.purchase_of(lease)?) || has_gateway || !workload.domains.is_empty() {
+        if takes_routes(&self.buyer.purchases.get(lease)?) || has_gateway || !workload.domains.is_empty() {
             self.publish_names(&[], lease, seen).await?;
             seen.has_routes = true;
             self.publish_routes(workload, &known, lease, seen).await
@@ -111,12 +111,13 @@ impl Workloads {
         seen: &mut WorkloadObservation,
     ) -> Result<(), EngineError> {
         while let Some(old) = seen.addresses.iter().position(|one| !ports.contains(&one.port)) {
-            self.buyer.publish(lease, PortAction::Unpublish(seen.addresses[old].port)).await?;
+            self.buyer.ports.publish(lease, PortAction::Unpublish(seen.addresses[old].port)).await?;
             seen.addresses.remove(old);
         }
         for &port in ports {
             if seen.addresses.iter().all(|one| one.port != port) {
-                let all = self.buyer.publish(lease, PortAction::Publish { port, by_name: true }).await?;
+                let all =
+                    self.buyer.ports.publish(lease, PortAction::Publish { port, by_name: true }).await?;
                 seen.addresses.extend(all.into_iter().find(|one| one.port == port && one.at.contains("://")));
             }
         }

@@ -93,7 +93,8 @@ impl Workloads {
                 return self.deliver(workload, lease, seen).await;
             }
         }
-        let report = Report::parse(&self.buyer.run_script(lease, &REPORTER.call(&[], &["report"])).await?);
+        let report =
+            Report::parse(&self.buyer.connections.run_script(lease, &REPORTER.call(&[], &["report"])).await?);
         if report.revision != Some(workload.revision) {
             return self.deliver(workload, lease, seen).await;
         }
@@ -138,7 +139,7 @@ impl Workloads {
         };
         let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
         let install = ["install", &workload.revision.to_string(), &bytes, container];
-        if let Err(error) = AGENT.upload(&self.buyer.guest(lease)?, &install, &bundle).await {
+        if let Err(error) = AGENT.upload(&self.buyer.connections.guest(lease)?, &install, &bundle).await {
             let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
             (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
         }

@@ -94,7 +94,7 @@ fn may_buy(observed: &Observed<'_>, host: &str) -> Result<bool, EngineError> {
     if let Some(loss) = deployment.losses.get(host) {
         back_off::check(host, loss, core.now(), deployment.is_pool)?;
     }
-    match buyer.unaccounted_for(host)? {
+    match buyer.purchases.unaccounted_for(host)? {
         None => Ok(true),
         Some(lease) => Err(DeploymentError::MayBeAdopted { host: host.to_owned(), lease }.into()),
     }
@@ -163,10 +163,10 @@ async fn choose_place(
     });
     let taken: Vec<Taken> = taken.collect();
     let excluded = excluded_destinations(buyer, moves)?;
-    let mut quotes = buyer.quotes_once_funded(&new.terms, &new.policy)?;
+    let mut quotes = buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?;
     quotes.retain(|quote| !excluded.contains(&quote.offer.order.provider));
     // A bid that is narrowed to a provider with a false credential would never be served.
-    let quotes = buyer.verified(&new.policy, quotes).await;
+    let quotes = buyer.candidates.verified(&new.policy, quotes).await;
     let far = if group.prefer == Prefer::Nearest { distances(core, &quotes).await } else { HashMap::new() };
     let place = choose(group, &quotes, &taken, &observed.avoided(), &far);
     if let Some(more) = &place.more {

@@ -53,7 +53,7 @@ pub(super) fn release(observed: &Observed<'_>, machine: &Machine) -> Result<(), 
     }
     mark_released(core, seen.lease)?;
     failpoint::reach(&["deploy.release.noted"]);
-    buyer.release(seen.lease)?;
+    buyer.endings.release(seen.lease)?;
     observed.update(|deployment| {
         if seen.state == State::Up {
             deployment.losses.remove(&host);

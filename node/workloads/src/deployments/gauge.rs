@@ -80,9 +80,9 @@ pub(super) async fn gauge(
 }
 
 async fn session(buyer: &Buyer, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
-    let access = buyer.purchase_of(lease)?.access;
+    let access = buyer.purchases.get(lease)?.access;
     let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
-    let guest = buyer.guest_at(lease, access);
+    let guest = buyer.connections.guest_at(lease, access);
     let (output, session) = duplex(BUFFER);
     tokio::select! {
         ended = guest.pipe(SCRIPT, Box::new(session)) => ended.map(drop).map_err(unavailable),

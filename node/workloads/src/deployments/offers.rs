@@ -83,7 +83,7 @@ pub(super) fn is_sold_out(observed: &Observed<'_>, name: &str) -> Result<bool, E
     let terms = TradeTerms { min_bond: Some(0), ..terms_of(group)? };
     let criteria = deployment.extras.providers_of(name);
     let terms = Quoter::new(core, buyer).in_units(terms, &criteria, &[])?;
-    Ok(buyer.quotes_once_funded(&terms, &criteria)?.is_empty())
+    Ok(buyer.candidates.quotes_once_funded(&terms, &criteria)?.is_empty())
 }
 
 /// For a machine whose group moves to save money: the most that another may cost, if there is an offer for that.
@@ -101,7 +101,7 @@ pub(super) fn cheaper(observed: &Observed<'_>, machine: &Machine) -> Result<Opti
     let terms = in_units(observed, &record.group, terms, moves)?;
     let excluded = [excluded_destinations(buyer, moves)?, observed.avoided()].concat();
     // A move that only saves money is not attempted without the funds for it.
-    let quotes = buyer.quotes_for(&terms, &deployment.extras.providers_of(&record.group))?;
+    let quotes = buyer.candidates.quotes_for(&terms, &deployment.extras.providers_of(&record.group))?;
     Ok(quotes.iter().any(|quote| !excluded.contains(&quote.offer.order.provider)).then_some(terms.max_rate))
 }
 

@@ -165,7 +165,7 @@ fn costs(observed: &Observed<'_>, warnings: &mut Vec<Warning>) -> Result<Vec<Pla
             .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?)));
         let lax = staying.iter().filter_map(|one| unchecked(one, &policy));
         warnings.extend(dear.chain(lax).map(|text| WarningKind::Other.with(text)));
-        let quotes = buyer.quotes_once_funded(&terms, &policy)?;
+        let quotes = buyer.candidates.quotes_once_funded(&terms, &policy)?;
         let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
         let may_need_offer =
             |one: &&Machine| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
@@ -174,9 +174,8 @@ fn costs(observed: &Observed<'_>, warnings: &mut Vec<Warning>) -> Result<Vec<Pla
         if new > 0 || staying.iter().any(may_need_offer) {
             of_group.extend(why_no_machine(buyer, first_bid.as_ref().unwrap_or(&terms), &policy, &quotes)?);
         }
-        if let Some(Err(error)) =
-            first_bid.filter(|_| new > 0).map(|it| buyer.check_budget_of_terms(&it, new))
-        {
+        let budget = first_bid.filter(|_| new > 0).map(|it| buyer.bids.check_budget_of_terms(&it, new));
+        if let Some(Err(error)) = budget {
             let text = format!("this node's budget does not suffice for all machines: {error}");
             of_group.push(WarningKind::NodeBudget.with(text));
         }
@@ -223,11 +222,11 @@ fn why_no_machine(
             Some(one) => {
                 format!("{} units of one would, at {}: raise max_price", one.units, format_hourly(one.rate))
             }
-            None => buyer.why_no_offer(terms, policy)?,
+            None => buyer.candidates.why_no_offer(terms, policy)?,
         };
         return Ok(Some(WarningKind::NoOffer.with(format!("no offer fits now: {why}"))));
     }
-    let missing = buyer.lack_of_funds(terms)?;
+    let missing = buyer.candidates.lack_of_funds(terms)?;
     Ok((missing > 0).then(|| {
         let amount = to_deposit(missing);
         WarningKind::Deposit

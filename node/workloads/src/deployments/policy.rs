@@ -6,7 +6,7 @@ use sublet_buyer::{
     Buyer, NewBid,
     fund::{MIN_TOP_UP, long_top_ups, periods_to_reach},
 };
-use sublet_core::{EngineError, errands::least_top_up};
+use sublet_core::{EngineError, relay::min_top_up};
 use sublet_fleet::{Member, Policy, TopUp};
 use sublet_infra::budget::Promised;
 use sublet_market::amount::format_hourly;
@@ -48,7 +48,7 @@ impl Policy for Observed<'_> {
         let funded_until = u64::from(view.funded_until);
         let to_pay = seconds_to_pay(self.deployment, funded_until);
         // What is paid beyond a time limit comes back at the close.
-        let mut wanted = period.min(to_pay.max(least_top_up(&member.purchase)));
+        let mut wanted = period.min(to_pay.max(min_top_up(&member.purchase)));
         if is_early {
             let periods = periods_to_reach(ahead, funded_until.saturating_sub(self.core.now()), period);
             let longest = periods.min(view.max_end.saturating_sub(view.funded_until)).min(to_pay);
@@ -111,7 +111,7 @@ pub(super) fn revoke_top_ups(observed: &Observed<'_>) -> Result<(), EngineError>
         let is_granted = purchase.policy.top_up_budget.min(purchase.top_up_granted) > 0;
         let is_too_early = purchase.paid_ahead > observed.deployment.extras.paid_ahead_of(&record.group);
         if is_granted && (is_too_early || !fits_budget(observed, machine)?) {
-            buyer.revoke_grant(record.lease)?;
+            buyer.funding.revoke_grant(record.lease)?;
         }
     }
     Ok(())

@@ -78,6 +78,6 @@ impl Deployments {
         };
         machine.purchase.failure = Some(why.to_owned());
         record_loss(&observed, &machine)?;
-        self.buyer.release(lease)
+        self.buyer.endings.release(lease)
     }
 }

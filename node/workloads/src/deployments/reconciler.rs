@@ -56,7 +56,11 @@ impl Reconciler {
         let seen = self.seen(&observed)?;
         // A lease whose funds have ended would count against a pool's budget until the hold period is over.
         let has_run_out = |it: &&Machine| deployment.is_pool && it.has_run_out && it.is_open();
-        observed.machines.iter().filter(has_run_out).try_for_each(|it| buyer.release(it.record.lease))?;
+        observed
+            .machines
+            .iter()
+            .filter(has_run_out)
+            .try_for_each(|it| buyer.endings.release(it.record.lease))?;
         let scaled = self.scaler.scale(buyer, service.alarms.as_deref(), &observed, &seen).await;
         // What has just gone, or been scaled, has changed it.
         let Some(deployment) = store.get::<Deployment>(name.as_bytes())? else { return Ok(()) };

@@ -50,7 +50,7 @@ pub(super) fn disk_for(observed: &Observed<'_>, host: &str, group: &Group) -> Re
         _ if observed.machines.iter().any(must_avoid) => "a policy keeps it away from its provider",
         None if lease.end.is_none() && now < ended_by => {
             if purchase.ending.is_none() && old.active().is_some_and(|view| !view.is_paid(now)) {
-                buyer.close_run_out(purchase)?;
+                buyer.endings.close_run_out(purchase)?;
             }
             return Ok(Disk::Undecided);
         }

@@ -7,7 +7,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
-use sublet_buyer::{Buyer, machine_report::Word};
+use sublet_buyer::{Buyer, machine_report::Report};
 use sublet_core::EngineError;
 use sublet_infra::Restart;
 use sublet_store::Workload;
@@ -46,7 +46,7 @@ impl Watches {
         let runs_once = |one: &&Machine| {
             template.groups.get(&one.record.group).is_some_and(|group| group.restart == Restart::Never)
                 && !one.record.released
-                && buyer.running(one.record.lease).is_ok()
+                && buyer.purchases.running(one.record.lease).is_ok()
         };
         let mut watched: Vec<_> = observed.machines.iter().filter(runs_once).map(|one| &one.record).collect();
         // A workload ends with its container.
@@ -60,7 +60,7 @@ impl Watches {
                 continue;
             }
             // The close comes first: after a crash, it retires the place too.
-            buyer.release(machine.lease)?;
+            buyer.endings.release(machine.lease)?;
             observed.update(|deployment| {
                 let host = deployment.template.host_name(&machine.group, machine.number);
                 deployment.retired.entry(machine.group.clone()).or_default().insert(machine.number);
@@ -92,19 +92,21 @@ async fn ask_until_off(buyer: &Buyer, lease: B256, heard_at: &Mutex<Option<Insta
             ran_at = heard;
             continue;
         }
-        let Some((purchase, node)) = buyer.running(lease).ok().filter(|(purchase, _)| !purchase.stopped)
+        let Some((purchase, node)) =
+            buyer.purchases.running(lease).ok().filter(|(purchase, _)| !purchase.stopped)
         else {
             continue;
         };
-        let word = buyer.ask_state(&purchase, node).await;
+        let word = buyer.purchases.ask_state(&purchase, node).await;
         match word {
-            Word::Runs(_) => ran_at = Some(Instant::now()),
-            Word::None { .. } => {}
-            Word::DoesNotRun(_) => {
+            Report::Runs(_) => ran_at = Some(Instant::now()),
+            Report::None { .. } => {}
+            Report::DoesNotRun(_) => {
                 let has_just_run = ran_at.take().is_some_and(|at| at.elapsed() < RAN_WITHIN);
                 if has_just_run && word.has_ended() {
                     sleep(CONFIRM_AFTER).await;
-                    if buyer.ask_state(&purchase, node).await.has_ended() && is_to_run(buyer, lease) {
+                    if buyer.purchases.ask_state(&purchase, node).await.has_ended() && is_to_run(buyer, lease)
+                    {
                         return;
                     }
                 }
@@ -116,7 +118,7 @@ async fn ask_until_off(buyer: &Buyer, lease: B256, heard_at: &Mutex<Option<Insta
 /// Whether neither its owner's order nor announced maintenance explains that a machine is down.
 fn is_to_run(buyer: &Buyer, lease: B256) -> bool {
     let now = buyer.core().now();
-    buyer.purchase_of(lease).is_ok_and(|purchase| {
+    buyer.purchases.get(lease).is_ok_and(|purchase| {
         !purchase.stopped
             && !purchase.downtimes.touch(now, now.saturating_add(1))
             && !purchase.maintenance.covers(now)

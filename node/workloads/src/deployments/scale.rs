@@ -217,7 +217,7 @@ async fn ask_metric(
     let Some(server) = seen.iter().find(|one| one.group == group && one.state == State::Up) else {
         return Ok(None);
     };
-    let mut stream = buyer.connect(server.lease, port).await?;
+    let mut stream = buyer.connections.connect(server.lease, port).await?;
     let exchange = async {
         // HTTP/1.0: the answer comes in one piece and ends with the connection.
         let request =

@@ -175,7 +175,7 @@ impl Conditions {
             let why = bid
                 .declines
                 .last()
-                .map_or_else(|| buyer.explain(bid, now).to_string(), |no| no.detail.clone());
+                .map_or_else(|| buyer.candidates.explain(bid, now).to_string(), |no| no.detail.clone());
             Some(format!("{}: no provider takes its bid: {why}", bid.called()))
         })
     }

@@ -34,10 +34,10 @@ impl<'a> Gateway<'a> {
         is_paused: bool,
     ) -> Result<Replica, EngineError> {
         let (mut entry, provider) =
-            (Replica::default(), self.buyer.running(lease).ok().map(|(_, provider)| provider));
+            (Replica::default(), self.buyer.purchases.running(lease).ok().map(|(_, provider)| provider));
         (entry.lease, entry.port, entry.paused) = (lease, port, is_paused || provider.is_none());
         if provider.is_some_and(|provider| provider != self.node) {
-            entry.ticket = Some(self.buyer.lasting_ticket(lease, port, self.node).await?.text);
+            entry.ticket = Some(self.buyer.ports.lasting_ticket(lease, port, self.node).await?.text);
         }
         Ok(entry)
     }

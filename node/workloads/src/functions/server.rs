@@ -75,7 +75,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) async fn of(buyer: &Buyer, lease: B256) -> Result<Self, EngineError> {
-        let output = buyer.run_script(lease, &AGENT.call(&[], &["report"])).await?;
+        let output = buyer.connections.run_script(lease, &AGENT.call(&[], &["report"])).await?;
         let first = |key| replies(&output, key).next().unwrap_or_default();
         let state = match first("state").split(' ').collect::<Vec<_>>()[..] {
             ["unfit"] => State::Unfit,
@@ -176,11 +176,11 @@ impl Server {
 
     async fn install(&self) -> Result<(), EngineError> {
         let Function { settings, revision, .. } = &self.function;
-        let guest = self.buyer.guest(self.lease)?;
+        let guest = self.buyer.connections.guest(self.lease)?;
         if let Some(bundle) = &self.bundle {
             AGENT.upload(&guest, &["receive"], bundle).await?;
         }
-        let start = start_script(settings, self.buyer.purchase_of(self.lease)?.spec.unit.gpus > 0);
+        let start = start_script(settings, self.buyer.purchases.get(self.lease)?.spec.unit.gpus > 0);
         let words = ["install", &revision.to_string(), settings.image.as_deref().unwrap_or_default()];
         guest.run(&AGENT.call(&[("START", &start)], &words)).await.map(drop)
     }
@@ -188,7 +188,8 @@ impl Server {
     /// QEMU and Docker accept a connection before anything listens behind them, so only an answer counts. Its status does not.
     async fn answers(&self) -> bool {
         let ask = async {
-            let (mut stream, mut head) = (self.buyer.connect(self.lease, self.port).await.ok()?, [0; 5]);
+            let (mut stream, mut head) =
+                (self.buyer.connections.connect(self.lease, self.port).await.ok()?, [0; 5]);
             stream.write_all(PROBE).await.ok()?;
             stream.flush().await.ok()?;
             stream.read_exact(&mut head).await.ok().map(|_| head)

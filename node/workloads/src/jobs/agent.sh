@@ -34,7 +34,7 @@ protect() {
 # Process 1 of a task. Its end ends all the others, and it stays because the kernel would shield the program from signals.
 confine() {
   protect || return
-  if [ -e large_home ]; then cp -a own "$1"; else cp -aH own /root "$1" && mount -o bind "$1/root" /root; fi || return
+  if [ -e large_home ]; then cp -a own "$1/own"; else cp -aH own /root "$1" && mount -o bind "$1/root" /root; fi || return
   for path in /tmp /var/tmp; do [ ! -d $path ] || mount -o bind "$1/own$path" $path || return; done
   [ ! -d /dev/shm ] || mount -t tmpfs shm /dev/shm || return
   setsid sh "$AGENT" launch "$1" || return
@@ -45,6 +45,8 @@ isolate() { exec ${2:+"$2"} unshare -m -p -i -f --mount-proc sh "$AGENT" confine
 
 # Leads a task's process group, in which the timer is ended with the task.
 lead() {
+  # A drop may have come before the group existed. Nothing would end the timer then.
+  [ -e "$1/pid" ] || exit
   if [ "$JOB_TIMEOUT" != 0 ]; then ( (sleep "$JOB_TIMEOUT" && touch "$1/timeout" && kill -KILL 0) &); fi
   [ ! -e isolates ] || isolate "$1"
   launch "$1"

@@ -65,7 +65,7 @@ impl Loaded {
         job: Job,
         stop: CancellationToken,
     ) -> Result<Self, EngineError> {
-        let tasks = store.job_tasks(&job, 0, u32::MAX)?;
+        let tasks = store.jobs().tasks(&job, 0, u32::MAX)?;
         let (files, results) = (Files::of(home, &job), Results::new(&job.out, job.id, &tasks));
         let tally = Tally::new(job.limits, job.progress.clone(), tasks);
         let scheduler = Mutex::new(Scheduler::new(tally, u32::from_be_bytes(random()?)));
@@ -157,7 +157,7 @@ impl Loaded {
             }
             let job = Job { limits: tally.limits, progress: tally.progress.clone(), ..self.job.clone() };
             let tasks: Vec<_> = changed.iter().map(|task| &tally.tasks()[*task as usize]).collect();
-            self.store.put_job(&job, &tasks, machines)?;
+            self.store.jobs().put(&job, &tasks, machines)?;
             stored = Some(job.progress);
             for task in changed {
                 match self.results.apply(&tally.tasks()[task as usize]) {

@@ -78,7 +78,7 @@ impl BatchJobs {
         // Each bid has its offer's price, by which the daily budget then judges it.
         let mut bid = renter::bid_of(&job);
         (bid.terms.max_rate, bid.terms.min_bond) = (1, None);
-        self.buyer.check_bid(&bid).await?;
+        self.buyer.bids.check_bid(&bid).await?;
         self.check_folder(&job)?;
         let (buyer, status) = (Arc::clone(&self.buyer), self.views().status(job.clone())?);
         let create = move || {
@@ -88,7 +88,7 @@ impl BatchJobs {
                 .and_then(|()| fs::create_dir_all(&files.0))
                 .map_err(JobError::at(&files.0))?;
             bundle.map(|upload| Bundles::of(buyer.home()).move_to(&upload, &files.bundle())).transpose()?;
-            Ok(buyer.core().store.put_job(&job, &tasks.iter().collect::<Vec<_>>(), &[])?)
+            Ok(buyer.core().store.jobs().put(&job, &tasks.iter().collect::<Vec<_>>(), &[])?)
         };
         if !dry_run {
             reconciler::blocking(create).await?;
@@ -116,7 +116,7 @@ impl BatchJobs {
     pub async fn retry(&self, name: &str, retry: Retry) -> Result<JobStatus, EngineError> {
         let _lock = self.reconciler.lock(name).await;
         let old = self.views().one(name)?;
-        if old.job.last_restore != self.buyer.last_restore()? {
+        if old.job.last_restore != self.buyer.funding.last_restore()? {
             return Err(JobError::Restored.into());
         }
         let new = retry.applied_to(&old.job)?;
@@ -175,7 +175,7 @@ impl BatchJobs {
         reconciler::blocking(move || {
             let files = Files::of(buyer.home(), &job);
             results::remove(&files.0).map_err(JobError::at(&files.0))?;
-            Ok(buyer.core().store.remove_job(&job)?)
+            Ok(buyer.core().store.jobs().remove(&job)?)
         })
         .await?;
         Ok(status)

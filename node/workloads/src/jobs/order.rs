@@ -142,7 +142,8 @@ fn results_folder(home: &Home, out: &Path) -> io::Result<PathBuf> {
 impl NewJob {
     /// Its records, if nothing on this host speaks against it. It writes nothing.
     pub(super) fn checked(self, buyer: &Buyer) -> Result<(Job, Vec<JobTask>), EngineError> {
-        let (home, created_at, last_restore) = (buyer.home(), buyer.core().now(), buyer.last_restore()?);
+        let (home, created_at, last_restore) =
+            (buyer.home(), buyer.core().now(), buyer.funding.last_restore()?);
         let Self { name, command, out, bid, bundle, shared, limits, tasks: ordered } = self;
         let is_plain = name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         if !is_plain || name.len() > 40 || !name.starts_with(char::is_alphabetic) {

@@ -115,7 +115,7 @@ impl Pool {
             }
             if let Some(exit) = loaded.with(|scheduler| exit_of(scheduler, lease, time, &loaded.job)) {
                 if lease.is_open() {
-                    self.buyer.release(lease.record.lease)?;
+                    self.buyer.endings.release(lease.record.lease)?;
                     lease.state = State::Leaving;
                 }
                 self.sessions.remove(&lease.record.lease);

@@ -9,9 +9,9 @@ use alloy_primitives::{Address, B256, hex};
 use sublet_buyer::{Buyer, NewBid, fund::MIN_TOP_UP};
 use sublet_core::{
     EngineError,
-    errands::least_top_up,
     ledger::{Cost, Renewal},
     random,
+    relay::min_top_up,
 };
 use sublet_fleet::{Member, Policy, State, TopUp, claim};
 use sublet_market::{
@@ -123,7 +123,7 @@ impl<'a> Renter<'a> {
         // What must be added to reach a time comes in one top-up at least.
         let added = |ahead: u64| match (now + ahead).saturating_sub(until) {
             0 => 0,
-            seconds => seconds.max(latest.saturating_sub(until).min(least_top_up(&lease.purchase).into())),
+            seconds => seconds.max(latest.saturating_sub(until).min(min_top_up(&lease.purchase).into())),
         };
         let cost = lease.cost.of_top_up(added(seconds.end).saturating_sub(added(seconds.start)));
         let has_gap = added(seconds.end) > 0 && self.refused.contains(&lease.record.lease);
@@ -145,13 +145,15 @@ impl<'a> Renter<'a> {
     /// The book shows offers only for a bid that is funded, so a low balance lowers the price and then the time.
     fn quotes(&self) -> Result<Vec<Quote>, EngineError> {
         let (core, Job { terms, policy, .. }) = (self.buyer.core(), self.job);
-        let balance = core.market.book().maker(&core.account.maker()).map_or(0, |maker| maker.free);
+        let balance = core.book.lock().maker(&core.account.maker()).map_or(0, |maker| maker.free);
         let search = |duration: u32| {
             let max_rate =
                 u64::try_from(balance / u128::from(duration)).unwrap_or(u64::MAX).min(terms.max_rate).max(1);
             let min_bond =
                 terms.min_bond.map(|bond| bond.min(u128::from(max_rate) * u128::from(MAX_BOND_SECONDS)));
-            self.buyer.quotes_for(&TradeTerms { max_rate, min_bond, duration, ..terms.clone() }, policy)
+            self.buyer
+                .candidates
+                .quotes_for(&TradeTerms { max_rate, min_bond, duration, ..terms.clone() }, policy)
         };
         let is_low = balance < u128::from(terms.max_rate) * u128::from(terms.duration);
         match search(terms.duration)? {
@@ -188,7 +190,7 @@ impl<'a> Renter<'a> {
 
     /// Why there may be no offer.
     pub(super) async fn lack_of_funds(&self) -> Result<Option<String>, EngineError> {
-        let missing = self.buyer.check_bid(&bid_of(self.job)).await?.missing;
+        let missing = self.buyer.bids.check_bid(&bid_of(self.job)).await?.missing;
         Ok((missing > 0).then(|| {
             format!(
                 "a machine needs {} more in the Market: run `sublet wallet deposit`",
@@ -238,7 +240,7 @@ impl Policy for Renter<'_> {
     fn top_up(&mut self, lease: &Member, _: bool) -> Result<Option<TopUp>, EngineError> {
         let prepay = self.job.terms.duration;
         let room = self.paid(lease).map_or(0, |(until, latest)| latest.saturating_sub(until));
-        let least = room.min(least_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
+        let least = room.min(min_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
         let seconds = self.share.max(least).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
         let wanted = u32::try_from(seconds).ok().filter(|_| seconds >= least);
         Ok(wanted.map(|wanted| TopUp { wanted, minimum: wanted, ahead: prepay / 2 }))

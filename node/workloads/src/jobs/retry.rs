@@ -123,7 +123,7 @@ pub(super) fn review(
         check_offers(buyer, new, old.leases > 0)?;
     }
     let mut changed_inputs = Vec::new();
-    for task in buyer.core().store.job_tasks(new, 0, u32::MAX)? {
+    for task in buyer.core().store.jobs().tasks(new, 0, u32::MAX)? {
         // Verification may withdraw a result, so each task may run again.
         order::check_task(&new.command, &task)?;
         if is_to_run(&task, skip_failed) && input_now(buyer, &task) != task.input {
@@ -139,7 +139,7 @@ fn check_offers(buyer: &Buyer, job: &Job, has_leases: bool) -> Result<(), Engine
     let affordable = u64::try_from(job.limits.budget / u128::from(MIN_DURATION_SECONDS)).unwrap_or(u64::MAX);
     let any_price =
         TradeTerms { max_rate: affordable, min_bond: Some(job.terms.least_bond()), ..job.terms.clone() };
-    match buyer.quotes_once_funded(&any_price, &job.policy)?.iter().map(|quote| quote.rate).min() {
+    match buyer.candidates.quotes_once_funded(&any_price, &job.policy)?.iter().map(|quote| quote.rate).min() {
         Some(lowest) if lowest > job.terms.max_rate => Err(JobError::PriceTooLow { lowest }.into()),
         None if !has_leases => Err(JobError::NoOffer.into()),
         _ => Ok(()),
@@ -152,14 +152,14 @@ pub(super) fn record(store: &Store, new: Job) -> Result<(), EngineError> {
     if (old.revision, old.terms.max_rate) == (new.revision, new.terms.max_rate) {
         return Ok(());
     }
-    let mut tasks = store.job_tasks(&old, 0, u32::MAX)?;
+    let mut tasks = store.jobs().tasks(&old, 0, u32::MAX)?;
     // An output of the last revision would make an honest provider look wrong.
     tasks.retain(|task| {
         old.revision != new.revision && task.state != TaskState::Done && !task.votes.is_empty()
     });
     tasks.iter_mut().for_each(|task| task.votes.clear());
     let job = Job { limits: old.limits, progress: old.progress, ..new };
-    Ok(store.put_job(&job, &tasks.iter().collect::<Vec<_>>(), &[])?)
+    Ok(store.jobs().put(&job, &tasks.iter().collect::<Vec<_>>(), &[])?)
 }
 
 /// Lets the failed tasks begin again, with their inputs as they are now.

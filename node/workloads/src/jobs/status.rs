@@ -107,7 +107,7 @@ impl JobViews<'_> {
         let started =
             self.reconciler.get(name).map(|loaded| loaded.with(|it| it.started())).unwrap_or_default();
         for first in (first..job.progress.tasks).step_by(PAGE as usize) {
-            for task in self.buyer.core().store.job_tasks(&job, first, PAGE)? {
+            for task in self.buyer.core().store.jobs().tasks(&job, first, PAGE)? {
                 if found.len() >= limit {
                     return Ok(found);
                 }

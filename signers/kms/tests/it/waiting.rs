@@ -46,7 +46,7 @@ async fn a_transaction_that_is_out_there_is_not_given_up_when_kms_fails() {
     assert!(given_up.is_err(), "{given_up:?}");
     anvil.mine(1).await.unwrap();
     sent.await.unwrap().unwrap();
-    assert_eq!(chain.allowance(address).await.unwrap(), 7);
+    assert_eq!(chain.token().allowance(address).await.unwrap(), 7);
     let said = chain.execute(Call::Approve { amount: 8 }).await.unwrap_err();
     assert!(matches!(said, ChainError::Signing(_)) && said.to_string().contains("kms:Sign"), "{said}");
 }

@@ -84,7 +84,7 @@ async fn first_day() -> String {
     let all: u64 = net.deploy_reports.iter().map(|report| report.gas_used).sum();
     let largest = net.deploy_reports.iter().map(|report| report.gas_used).max().unwrap();
     assert!(largest > 30_000_000, "these are not Amsterdam's prices: {largest}");
-    let trade = net.bank.gas_schedule().await.unwrap().gas(Work::TRADE);
+    let trade = net.bank.gas().schedule().await.unwrap().gas(Work::TRADE);
     assert!(trade > 400_000, "doctor and status count {trade} gas for a trade");
 
     let (deposit, withdrawal) = Box::pin(trade_without_gas(&mut net)).await;

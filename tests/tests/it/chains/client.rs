@@ -113,9 +113,9 @@ async fn a_cap_on_log_ranges_is_learned_once_for_all_readers() {
 
     let mut next = world.deployment.block;
     while next <= head {
-        next = chain.trust_news(next, head).await.unwrap().next_block;
+        next = chain.uptime().trust_news(next, head).await.unwrap().next_block;
     }
-    assert_eq!(chain.transfers(FRIEND).await.unwrap().len(), 1);
+    assert_eq!(chain.history().transfers(FRIEND).await.unwrap().len(), 1);
     assert_eq!(world.proxy.refusals(), refusals);
 }
 
@@ -146,17 +146,21 @@ async fn a_history_outlives_the_endpoints_logs_in_the_cache_and_says_where_it_en
     for _ in 0..3 {
         world.mine(100).await;
         let chain = world.connect().await;
-        assert_eq!((chain.transfers(FRIEND).await.unwrap().len(), chain.cut_history()), (1, None));
+        assert_eq!(
+            (chain.history().transfers(FRIEND).await.unwrap().len(), chain.history().cut_history()),
+            (1, None)
+        );
     }
     world.cache = tempfile::tempdir().unwrap();
     let chain = world.connect().await;
     let second = chain.execute(GIFT).await.unwrap();
-    let found: Vec<_> = chain.transfers(FRIEND).await.unwrap().iter().map(|moved| moved.tx).collect();
+    let found: Vec<_> =
+        chain.history().transfers(FRIEND).await.unwrap().iter().map(|moved| moved.tx).collect();
     assert_eq!(found, [second.hash]);
-    assert!((first.block + 1..second.block).contains(&chain.cut_history().unwrap()));
+    assert!((first.block + 1..second.block).contains(&chain.history().cut_history().unwrap()));
     // A sum or a proof of absence needs all of it.
-    let sum = chain.penalties(&[B256::ZERO], 0, 0..u64::MAX).await.unwrap_err();
-    let proof = chain.anchored(FRIEND, B256::ZERO).await.unwrap_err();
+    let sum = chain.history().penalties(&[B256::ZERO], 0, 0..u64::MAX).await.unwrap_err();
+    let proof = chain.history().anchored(FRIEND, B256::ZERO).await.unwrap_err();
     assert!(matches!((sum, proof), (ChainError::HistoryCut { .. }, ChainError::HistoryCut { .. })));
 }
 
@@ -166,10 +170,10 @@ async fn a_cached_history_is_dropped_when_its_blocks_leave_the_chain() {
     let (chain, before) = (world.connect().await, world.anvil.snapshot().await.unwrap());
     chain.execute(GIFT).await.unwrap();
     world.mine(100).await;
-    assert_eq!(chain.transfers(FRIEND).await.unwrap().len(), 1);
+    assert_eq!(chain.history().transfers(FRIEND).await.unwrap().len(), 1);
     assert!(world.anvil.revert(before).await.unwrap());
     world.mine(110).await;
-    assert_eq!(chain.transfers(FRIEND).await.unwrap(), []);
+    assert_eq!(chain.history().transfers(FRIEND).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -192,10 +196,10 @@ async fn a_rollups_fee_is_in_estimates_and_reports() {
     let place = address!("0x420000000000000000000000000000000000000F");
     world.anvil.provider().anvil_set_code(place, fake_oracle).await.unwrap();
     let chain = world.connect().await;
-    assert_eq!(chain.price_of(0, 100).await.unwrap(), 1 << 64);
-    let before = chain.gas_balance().await.unwrap();
+    assert_eq!(chain.gas().price_of(0, 100).await.unwrap(), 1 << 64);
+    let before = chain.gas().balance().await.unwrap();
     let report = chain.execute(GIFT).await.unwrap();
-    assert_eq!(report.fee_wei, before - chain.gas_balance().await.unwrap() + (1 << 60));
+    assert_eq!(report.fee_wei, before - chain.gas().balance().await.unwrap() + (1 << 60));
     world.anvil.set_balance(chain.address(), 1 << 63).await.unwrap();
     assert!(matches!(chain.execute(GIFT).await, Err(ChainError::GasMoney { .. })));
 }
@@ -252,7 +256,9 @@ async fn a_resting_watcher_is_not_offline_and_misses_nothing_when_it_is_woken() 
     other.execute(Call::BumpEpoch).await.unwrap();
     let head = world.mine(50).await;
     assert!(chain.newest().head.number < head - 50);
-    until("it does not catch up", SOON, async || Ok(chain.keeps_up().await.then_some(()))).await.unwrap();
+    until("it does not catch up", SOON, async || Ok(chain.tempo().keeps_up().await.then_some(())))
+        .await
+        .unwrap();
     assert_eq!(chain.newest().head.number, head);
     assert_eq!(until_head(&mut events, head).await, (head - 2, 1));
 }

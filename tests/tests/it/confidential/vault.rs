@@ -99,11 +99,12 @@ impl Vault {
 
     /// Makes the devnet's bank the only host, without a node, and begins the first epoch.
     pub(super) async fn seat_bank(&self, seats: u16) -> Application {
-        let application = self.net.bank.application(self.address.parse().unwrap()).await.unwrap();
+        let application = self.net.bank.infra().application(self.address.parse().unwrap()).await.unwrap();
         let data = Contract::joinCall::new((seats, String::new(), B256::ZERO)).abi_encode().into();
         let (part, stake) = (InfraPart::Application, u128::from(seats) * 5 * BASE_UNITS_PER_CTK);
         self.net
             .bank
+            .infra()
             .carry_out(&InfraOrder { application: Some(application.address), part, data, stake })
             .await
             .unwrap();

@@ -193,7 +193,7 @@ mod confidential_suite {
     async fn a_worker_without_a_seal_is_left_out_and_its_host_goes_on_reporting() {
         let mut vault = Vault::create(0).await;
         let (ada, _) = (vault.add_host("ada").await, vault.add_host("ben").await);
-        let application = vault.net.bank.application(vault.address.parse().unwrap()).await.unwrap();
+        let application = vault.net.bank.infra().application(vault.address.parse().unwrap()).await.unwrap();
         let own = async || {
             application.ask(sublet_contracts::Application::hostCall { account: ada.address().unwrap() }).await
         };

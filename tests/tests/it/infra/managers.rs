@@ -60,7 +60,7 @@ async fn two_of_three_keys_decide_also_when_the_third_is_lost() {
     let [a, b, c] = [&ada, &ben, &cleo].map(|node| node.address().unwrap().to_string());
     let made = told(&ada, &["infra", "create", &write(dir.path(), &document(2, "1h"))]).await;
     let application =
-        net.bank.application(made["application"].as_str().unwrap().parse().unwrap()).await.unwrap();
+        net.bank.infra().application(made["application"].as_str().unwrap().parse().unwrap()).await.unwrap();
     refused(&ada, &["infra", "entrust", "shop", "security", "committee"], "there is no committee").await;
     let committee = ["infra", "committee", "shop", "--needed", "2", "--member", &a, "--member", &b];
     told(&ada, &[&committee[..], &["--member", &c]].concat()).await;

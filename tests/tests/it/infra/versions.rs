@@ -45,7 +45,7 @@ async fn an_old_application_stays_as_it_is_and_a_new_one_announces_its_settings(
     let new = told(&ada, &["infra", "create", &file]).await["application"].as_str().unwrap().to_owned();
     assert_eq!(told(&ada, &["infra", "status"]).await.as_array().unwrap().len(), 2);
     for (application, version) in [(&old, Version::First), (&new, Version::Second)] {
-        assert_eq!(chain.application(application.parse().unwrap()).await.unwrap().version, version);
+        assert_eq!(chain.infra().application(application.parse().unwrap()).await.unwrap().version, version);
         let funded = ask(&ada, &["infra", "fund", application, "1 CTK"]).await;
         assert_eq!(
             funded.stderr.contains("not safe for real money"),
@@ -71,7 +71,7 @@ async fn an_old_application_stays_as_it_is_and_a_new_one_announces_its_settings(
 
     // The only host, whose node begins no epoch after it has left.
     told(&ada, &["infra", "join", &new]).await;
-    let application = chain.application(new.parse().unwrap()).await.unwrap();
+    let application = chain.infra().application(new.parse().unwrap()).await.unwrap();
     application.send(Contract::closeEpochCall {}).await.unwrap();
     application.send(Contract::openEpochCall { header: Bytes::new() }).await.unwrap();
     let expelled =
@@ -97,7 +97,7 @@ async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_wi
     wait(&net, 3_600).await;
     let chain =
         Chain::connect(net.anvil.url(), net.deployment.clone(), net.wallet().await.unwrap()).await.unwrap();
-    let application = chain.application(shop.parse().unwrap()).await.unwrap();
+    let application = chain.infra().application(shop.parse().unwrap()).await.unwrap();
     application.send(Contract::closeEpochCall {}).await.unwrap();
     application.send(Contract::openEpochCall { header: Bytes::new() }).await.unwrap();
 
@@ -142,8 +142,8 @@ mod long_suite {
             .await
             .unwrap();
         first.execute(Version::First.call(TrustCall::Offer { terms })).await.unwrap();
-        let old = arbiter_trait(first.arbiter_of(&terms).await.unwrap());
-        let new = arbiter_trait(extend(&net, &buyer).await.arbiter_of(&terms).await.unwrap());
+        let old = arbiter_trait(first.uptime().arbiter_of(&terms).await.unwrap());
+        let new = arbiter_trait(extend(&net, &buyer).await.uptime().arbiter_of(&terms).await.unwrap());
         let buyer = reconfigured(&mut net, "buyer", |text| text).await;
         let bid =
             ["bid", "post", "--max-rate", "1 CTK/h", "--for", "10m", "--uptime", "99.5", "--trait", &old];
@@ -161,12 +161,15 @@ mod long_suite {
         net.add_node("vera", 200 * BASE_UNITS_PER_CTK, None).await.unwrap();
         let vera = reconfigured(&mut net, "vera", |text| text + "\n[validator]\n").await;
         let account = vera.address().unwrap();
-        let has_joined = async || Ok(net.bank.validator(Version::First, account).await?.0.then_some(()));
+        let has_joined =
+            async || Ok(net.bank.validators().validator(Version::First, account).await?.0.then_some(()));
         until("it does not join", SOON, has_joined).await.unwrap();
         let chain = extend(&net, &vera).await;
         let seats = async || {
-            let (first, second) =
-                (chain.validator(Version::First, account), chain.validator(Version::Second, account));
+            let (first, second) = (
+                chain.validators().validator(Version::First, account),
+                chain.validators().validator(Version::Second, account),
+            );
             anyhow::Ok([first.await?.0, second.await?.0])
         };
         let vera = reconfigured(&mut net, "vera", |text| text).await;
@@ -185,12 +188,12 @@ mod long_suite {
         net.restart("vera", None).unwrap();
         let is_done = async || {
             let epoch = chain.head().await?.timestamp / EPOCH;
-            let has_revealed = chain.epoch_seed(Version::Second, epoch).await?.is_some();
+            let has_revealed = chain.validators().epoch_seed(Version::Second, epoch).await?.is_some();
             Ok((has_revealed && chain.balances(account).await?.wallet == 100 * BASE_UNITS_PER_CTK)
                 .then_some(()))
         };
         until("it does not reveal, or leaves its first stake", SOON, is_done).await.unwrap();
-        assert_eq!(chain.stake_of(account).await.unwrap(), (100 * BASE_UNITS_PER_CTK, 1));
+        assert_eq!(chain.validators().stake_of(account).await.unwrap(), (100 * BASE_UNITS_PER_CTK, 1));
         net.down().await.unwrap();
     }
 }

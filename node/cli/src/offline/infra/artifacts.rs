@@ -6,12 +6,12 @@ use reqwest::{Client, header::RANGE};
 use sublet_adapter_hypervisor::images::BUILDABLE;
 use sublet_chain::{Application, Chain};
 use sublet_daemon::applications::confidential_groups;
-use sublet_engine::services::confidential::{SealError, SealScope};
 use sublet_infra::{
     Specification,
     specification::{Artifact, EncryptedArtifact},
 };
 use sublet_market::manifest::image_id;
+use sublet_trust::confidential::{SealError, SealScope};
 
 use crate::{ask::despite, errors::Refused};
 

@@ -12,8 +12,8 @@ use sublet_chain::{
 };
 use sublet_contracts::Application as Contract;
 use sublet_daemon::applications::{carry_out, shown_id, state_of, vote};
-use sublet_engine::services::confidential::SealScope;
 use sublet_infra::Specification;
+use sublet_trust::confidential::SealScope;
 
 use super::{
     Module, Target, artifacts, find,
@@ -125,7 +125,7 @@ impl Create {
         let making = InfraOrder { application: None, part: InfraPart::Factory, data, stake: 0 };
         let mut done = order(context, &self.passphrase, making).await?;
         let made = done.last().map(|transaction| transaction.tx).unwrap_or_default();
-        let application = chain.application_of(made).await?;
+        let application = chain.infra().application_of(made).await?;
         let first = specify(&specification, 0, "");
         done.extend(send(context, &self.passphrase, &application, InfraPart::Application, first).await?);
         let data = json!({

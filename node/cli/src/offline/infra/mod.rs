@@ -185,8 +185,8 @@ impl InfraCommand {
 /// All applications of a name.
 async fn named(chain: &Chain, name: &str) -> anyhow::Result<Vec<Application>> {
     let mut found = Vec::new();
-    for address in chain.applications().await? {
-        let application = chain.application(address).await?;
+    for address in chain.infra().applications().await? {
+        let application = chain.infra().application(address).await?;
         if application.ask(Contract::nameCall {}).await? == name {
             found.push(application);
         }
@@ -198,7 +198,7 @@ async fn named(chain: &Chain, name: &str) -> anyhow::Result<Vec<Application>> {
 async fn find(context: &Context, text: &str) -> anyhow::Result<(Chain, Application)> {
     let (_, chain) = context.reader().await?;
     if let Ok(address) = text.parse::<Address>() {
-        let application = chain.application(address).await?;
+        let application = chain.infra().application(address).await?;
         return Ok((chain, application));
     }
     let mut found = named(&chain, text).await?;

@@ -15,11 +15,11 @@ use serde_json::json;
 use sublet_api::confidential::{NewKeyHolders, NewLaunchDraft};
 use sublet_attestation::{DiskKey, Launch, WorkerSeal};
 use sublet_base::ssh::quoted;
-use sublet_engine::services::confidential::{SealError, SealScope, key_holders_of, workload_of};
 use sublet_infra::{
     Specification,
     specification::{EncryptedArtifact, TeeWorker, WorkerGroup},
 };
+use sublet_trust::confidential::{SealError, SealScope, key_holders_of, workload_of};
 use tempfile::TempDir;
 
 use super::{find, read};

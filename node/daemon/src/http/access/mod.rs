@@ -23,7 +23,7 @@ use sublet_api::{
     types::Scope,
 };
 use sublet_base::home::{self, Home, HomeError};
-use sublet_engine::ledger::Allowance;
+use sublet_core::ledger::Allowance;
 
 use self::{sessions::Sessions, tokens::Tokens};
 use super::{allowances::ALLOWED, error::ApiError, routes::Routes};

@@ -16,7 +16,7 @@ use sublet_api::{
     types::{Amount, Scope, TokenInfo, TokenMade},
 };
 use sublet_base::{home::write_atomic, wall};
-use sublet_engine::ledger::Allowance;
+use sublet_core::ledger::Allowance;
 
 use super::{Access, digest, secret};
 use crate::http::{

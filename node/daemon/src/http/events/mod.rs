@@ -18,7 +18,7 @@ use axum::{
 };
 use serde::Deserialize;
 use sublet_api::endpoints as api;
-use sublet_engine::EngineError;
+use sublet_core::EngineError;
 use sublet_runtime::{Reconciler, Runner};
 use tokio_util::sync::CancellationToken;
 

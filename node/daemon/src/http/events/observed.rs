@@ -7,7 +7,7 @@ use serde::Serialize;
 use sublet_api::types::{
     Amount, Answers, BidInfo, BookDigest, ChainState, FreeFunds, LeaseInfo, News, PeerCount,
 };
-use sublet_engine::EngineError;
+use sublet_core::EngineError;
 use sublet_store::{ChainLease, Purchase};
 
 use super::ApiState;
@@ -37,7 +37,7 @@ impl Observed {
         }
         let maker = core.account.maker();
         let (book, free) = {
-            let book = core.market.book();
+            let book = core.book.lock();
             (digest_of(&book), book.maker(&maker).map_or(0, |maker| maker.free))
         };
         let peers = core.p2p.status().await.map_or(0, |status| status.peers.len());

@@ -12,7 +12,7 @@ use axum::{
 };
 use futures::{StreamExt as _, stream};
 use sublet_api::programs::{FileWanted, FileWritten};
-use sublet_engine::guest::SSH_FAILED;
+use sublet_core::guest::SSH_FAILED;
 use sublet_market::text::clean;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream};
 use tokio_util::io::ReaderStream;

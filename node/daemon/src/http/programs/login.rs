@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use axum::http::StatusCode;
 use sublet_base::ssh;
-use sublet_engine::guest::{Process, SSH_FAILED};
+use sublet_core::guest::{Process, SSH_FAILED};
 use sublet_store::Purchase;
 use tokio::{
     io::DuplexStream,
@@ -46,7 +46,8 @@ impl Login {
             ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", text)
         })?;
         let line = format!("sh -c {} sublet {}", ssh::quoted(script), ssh::shell_words(arguments));
-        let Process { input, output, errors, exit_code, .. } = state.buyer.guest(lease)?.spawn(&line).await?;
+        let Process { input, output, errors, exit_code, .. } =
+            state.buyer.connections.guest(lease)?.spawn(&line).await?;
         Ok((Self { exit_code, _permit: permit }, (input, output, errors)))
     }
 

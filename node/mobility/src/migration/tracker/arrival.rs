@@ -53,13 +53,13 @@ impl Tracker<'_> {
                 // The disk of the real one is still in its old place.
                 if new.trouble.as_deref() != Some(ANOTHER) {
                     tracing::error!(lease = %new.id, old = %old.id, "{ANOTHER}");
-                    self.buyer.update(new.id, |new| new.trouble = Some(ANOTHER.to_owned()))?;
+                    self.buyer.purchases.update(new.id, |new| new.trouble = Some(ANOTHER.to_owned()))?;
                 }
                 break;
             }
             tracing::info!(lease = %old.id, "the machine runs at its new provider: the old lease is closed");
             // To its deployment that is no loss.
-            self.buyer.manager().has_moved(old.id)?;
+            self.buyer.purchases.manager().has_moved(old.id)?;
             self.core.store.update::<Purchase>(old.id.as_slice(), |old| {
                 old.ending.get_or_insert(Ending::Close);
                 // The machine has come through it whole.
@@ -75,7 +75,8 @@ impl Tracker<'_> {
         &self,
         purchase: &Purchase,
     ) -> Result<Option<&'static str>, EngineError> {
-        let is_well = !self.buyer.is_locked_out(purchase.id) && purchase.trouble.as_deref() != Some(ANOTHER);
+        let is_well =
+            !self.buyer.machines.is_locked(purchase.id) && purchase.trouble.as_deref() != Some(ANOTHER);
         if purchase.manifest.migrate_from.is_none() || !is_well {
             return Ok(None);
         }
@@ -94,7 +95,7 @@ impl Tracker<'_> {
     pub(crate) async fn until_arrived(&self, id: B256, within: Duration) -> Result<(), EngineError> {
         let deadline = Instant::now() + within;
         loop {
-            let (purchase, _) = self.buyer.started(id).await?;
+            let (purchase, _) = self.buyer.purchases.started(id).await?;
             let is_pending = !purchase.stopped && self.migration_waits_for(&purchase)?.is_some();
             let Some(old) = self.left_open(&purchase)?.pop().filter(|_| is_pending) else { return Ok(()) };
             if Instant::now() >= deadline {

@@ -86,7 +86,7 @@ impl<'a> Tracker<'a> {
                     && self.core.seen.caught_up_at() > 0
                     && !open.iter().any(can_leave)
                 {
-                    self.buyer.release(purchase.id)?;
+                    self.buyer.endings.release(purchase.id)?;
                 }
                 continue;
             };
@@ -129,12 +129,12 @@ impl<'a> Tracker<'a> {
         };
         let order = self.signed_order(old, id, node_of(old)?, node_of(id)?)?;
         let taker = order.taker;
-        let request = match self.buyer.purchase_of(id)?.live_move {
+        let request = match self.buyer.purchases.get(id)?.live_move {
             Some(false) => MoveRequest::Order(order),
             live => MoveRequest::OrderLive { order, or_cold: live.is_none() },
         };
         match ask(self.core, taker, id, &request).await?.0 {
-            MoveAnswer::Noted => self.buyer.update(id, |purchase| purchase.move_ordered = true),
+            MoveAnswer::Noted => self.buyer.purchases.update(id, |purchase| purchase.move_ordered = true),
             no => Err(MigrationError::DestinationSays { no: no.to_string() }.into()),
         }
     }

@@ -35,7 +35,7 @@ impl Tracker<'_> {
     /// Narrows a bid to destinations that can run the machine of a lease, so that others decline before anything is settled.
     /// A provider that does not answer leaves the image and the ports unknown.
     pub async fn source_of(&self, id: B256, new: &mut NewBid) -> Result<Source, EngineError> {
-        let (purchase, node) = self.buyer.running(id)?;
+        let (purchase, node) = self.buyer.purchases.running(id)?;
         // Its source would refuse only after the settlement, which costs the destination bond.
         if purchase.host.is_some()
             || purchase.offer.as_ref().is_some_and(|offer| is_sublet(&offer.order.traits))
@@ -48,9 +48,9 @@ impl Tracker<'_> {
         new.terms.unit.disk_gib = new.terms.unit.disk_gib.max(sold_gib);
         let question = Inquiry::Image { lease: id };
         let (state, build, published) = tokio::join!(
-            timeout(ANSWER_LIMIT, self.buyer.ask_state(&purchase, node)),
+            timeout(ANSWER_LIMIT, self.buyer.purchases.ask_state(&purchase, node)),
             timeout(ANSWER_LIMIT, inquire(self.core, node, id, &question)),
-            timeout(ANSWER_LIMIT, self.buyer.publish(id, PortAction::List))
+            timeout(ANSWER_LIMIT, self.buyer.ports.publish(id, PortAction::List))
         );
         if state.is_ok_and(|word| word.has_left()) && self.recall(id)? {
             return Err(MigrationError::BeingRestored.into());
@@ -72,13 +72,13 @@ impl Tracker<'_> {
             return Ok(());
         };
         let (id, mut outcomes) = (purchase.id, Vec::new());
-        if self.buyer.started(id).await.is_err() {
+        if self.buyer.purchases.started(id).await.is_err() {
             // It is not billed yet: the next poll comes back here.
             return Ok(());
         }
         for action in &source.publish {
             let PortAction::Publish { port, .. } = *action else { continue };
-            outcomes.push(match self.buyer.publish(id, *action).await {
+            outcomes.push(match self.buyer.ports.publish(id, *action).await {
                 Ok(all) => {
                     let at =
                         all.into_iter().find(|one| one.port == port).map(|one| one.at).unwrap_or_default();
@@ -92,7 +92,7 @@ impl Tracker<'_> {
         }
         let what = format!("{} has migrated: {}", purchase.called(), outcomes.join(", "));
         self.core.report_addresses(id, what, "update what points to the old addresses".to_owned())?;
-        self.buyer.update(id, |p| p.source.iter_mut().for_each(|source| source.publish.clear()))
+        self.buyer.purchases.update(id, |p| p.source.iter_mut().for_each(|source| source.publish.clear()))
     }
 
     /// The provider of a lease says that its machine has left. If the destination began and has failed since, the source never
@@ -107,7 +107,7 @@ impl Tracker<'_> {
         }
         let closed_by_owner = next.ending == Some(Ending::Close) && next.failure.is_none();
         tracing::warn!(lease = %id, "the lease that the machine migrated to has ended: closing the lease that it left");
-        self.buyer.update(id, |p| {
+        self.buyer.purchases.update(id, |p| {
             if p.ending.is_none() {
                 p.ending = Some(Ending::Close);
                 p.restore = !closed_by_owner;

@@ -50,7 +50,7 @@ pub(super) fn hosts(core: &Core, volume: &Volume) -> Result<Vec<Address>, StoreE
     let seller = core.store.get::<ChainLease>(holder.lease.as_slice())?.map(|lease| lease.view.provider);
     let mut all = Vec::from_iter(seller);
     if let Some(host) = core.store.get::<Purchase>(holder.lease.as_slice())?.and_then(|it| it.host) {
-        let book = core.market.book();
+        let book = core.book.lock();
         all.extend(
             book.offers()
                 .chain(book.taken())

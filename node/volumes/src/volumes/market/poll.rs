@@ -36,7 +36,7 @@ pub(crate) struct Poll {
 
 pub(super) async fn connect(buyer: &Buyer, lease: B256) -> Result<Remote, VolumeError> {
     // The tunnel's own messages speak of a machine.
-    let why = match Box::pin(buyer.open(lease, TunnelTarget::Snapshots)).await {
+    let why = match Box::pin(buyer.connections.open(lease, TunnelTarget::Snapshots)).await {
         Ok(stream) => return Ok(Remote::over(stream).await?),
         Err(EngineError::Access(AccessError::TunnelFailed { .. })) => "its node cannot be reached".to_owned(),
         Err(EngineError::Access(AccessError::TunnelNotReady(_))) => "it is not ready".to_owned(),

@@ -41,7 +41,7 @@ impl Recovery {
         let store = &self.records.0.store;
         let is_unidentified =
             |it: &Purchase| it.adopted && !it.is_storage() && !it.reached && it.ending.is_none();
-        let has_unknown = !self.buyer.unknown_leases()?.is_empty()
+        let has_unknown = !self.buyer.purchases.unknown_leases()?.is_empty()
             || store.all::<Purchase>()?.iter().any(is_unidentified)
             || !self.unclaimed()?.is_empty();
         Ok(!self.knows_chain() || (has_unknown && self.started.elapsed() < Duration::from_secs(PATIENCE)))
@@ -72,7 +72,7 @@ impl Recovery {
                 self.add(&name, lease, settings, catalog)?;
             }
             None if remote.size(Object::Catalog).await?.is_some() => return Err(VolumeError::ForeignCopy),
-            None => self.buyer.release(lease)?,
+            None => self.buyer.endings.release(lease)?,
         }
         Ok(store.remove::<Incident>(&Incident::key_of(LEASE_ADOPTED, &lease.to_string())).map(drop)?)
     }
@@ -95,7 +95,7 @@ impl Recovery {
         catalog: VolumeCatalog,
     ) -> Result<(), VolumeError> {
         let gib = settings.sizes.get(&lease).copied().unwrap_or(settings.plan.gib);
-        self.buyer.update(lease, |purchase| {
+        self.buyer.purchases.update(lease, |purchase| {
             if purchase.adopted {
                 (purchase.spec.units, purchase.bid.order.duration) = (gib, settings.plan.prepay);
                 purchase.policy.labels.insert(LABEL.to_owned(), name.to_owned());

@@ -102,17 +102,17 @@ impl Renter<'_> {
     ) -> Result<(), VolumeError> {
         let fault = if record.has_lost {
             self.report(volume, record.lease, "its provider had lost data, and is rejected")?;
-            self.buyer.update(record.lease, |purchase| {
+            self.buyer.purchases.update(record.lease, |purchase| {
                 (purchase.ending, purchase.failure) =
                     (Some(Ending::Reject), Some("its provider has lost data".to_owned()));
             })?;
             Some(Fault::LostData)
         } else if record.failed_for >= PATIENCE {
             self.report(volume, record.lease, "its provider did not serve it, so its lease is closed")?;
-            self.buyer.release(record.lease)?;
+            self.buyer.endings.release(record.lease)?;
             Some(Fault::Failed)
         } else {
-            self.buyer.release(record.lease)?;
+            self.buyer.endings.release(record.lease)?;
             (record.notice_at > 0).then_some(Fault::Failed)
         };
         self.forget(&volume.name, record.lease, provider.zip(fault)).map(drop)
@@ -200,7 +200,7 @@ impl Policy for CopyPolicy<'_> {
             store.update::<Volume>(name.as_bytes(), |volume| volume.storage.copies.push(copy)).map(drop)
         });
         let new = NewBid { avoid, claim: Some(claim), ..NewBid::new(terms(plan)?, machine, policy) };
-        let quotes = buyer.quotes_once_funded(&new.terms, &new.policy)?;
+        let quotes = buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?;
         if quotes.iter().all(|quote| new.avoid.contains(&quote.offer.order.provider)) {
             return Err(VolumeError::NoStorageOffer { gib: plan.gib }.into());
         }

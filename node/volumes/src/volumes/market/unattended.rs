@@ -139,14 +139,16 @@ impl Unattended<'_> {
             return Ok(());
         };
         let machine = core.store.get::<Purchase>(holder.lease.as_slice())?.filter(|it| it.ending.is_none());
-        let (Some(access), Ok((_, provider)), false) =
-            (machine.and_then(|it| it.access), self.buyer.running(holder.lease), replicas.is_empty())
-        else {
+        let (Some(access), Ok((_, provider)), false) = (
+            machine.and_then(|it| it.access),
+            self.buyer.purchases.running(holder.lease),
+            replicas.is_empty(),
+        ) else {
             return Ok(());
         };
         self.install(volume, holder, &access.user, &replicas).await?;
         for replica in replicas {
-            let Ok((_, guest)) = self.buyer.running(replica.id) else { continue };
+            let Ok((_, guest)) = self.buyer.purchases.running(replica.id) else { continue };
             let until = core.now() + u64::from(volume.plan().unwrap_or_default().prepay);
             let signed =
                 node_key::sign(self.buyer.home(), &Pass::signed(0, until, holder.lease, SSH_PORT, guest));
@@ -218,7 +220,7 @@ impl Unattended<'_> {
         let script = agent::installer(volume, holder, user, &secret, &logins);
         let installed: B256 = keccak256(format!("{:?} {script}", holder.mounted_at));
         if installed != volume.storage.installed {
-            let done = Box::pin(self.buyer.run_script(holder.lease, &script)).await;
+            let done = Box::pin(self.buyer.connections.run_script(holder.lease, &script)).await;
             done.map_err(|error| VolumeError::NotInstalled { why: error.to_string() })?;
             self.records.update(&volume.name, |volume| volume.storage.installed = installed)?;
         }

@@ -24,7 +24,7 @@ const ERROR_WAIT: Duration = Duration::from_secs(1);
 
 /// Logs in again and again, until the machine is unfit or this is dropped.
 pub(super) async fn keep(buyer: Arc<Buyer>, loaded: Arc<Loaded>, lease: B256, slots: u32) {
-    let command = protocol::login(&loaded.job.command, slots);
+    let words = protocol::login(&loaded.job.command, slots);
     loop {
         let (own, theirs) = duplex(CHUNK_BYTES);
         let exchange = async {
@@ -32,8 +32,8 @@ pub(super) async fn keep(buyer: Arc<Buyer>, loaded: Arc<Loaded>, lease: B256, sl
             failure
         };
         let mut login = Box::pin(async {
-            let guest = buyer.guest(lease)?;
-            guest.pipe(&guest.as_root(&command), Box::new(theirs)).await
+            let guest = buyer.connections.guest(lease)?;
+            protocol::AGENT.pipe(&guest, &words, Box::new(theirs)).await
         });
         let exchange = Box::pin(exchange);
         let (failure, said) = tokio::select! {

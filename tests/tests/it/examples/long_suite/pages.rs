@@ -68,7 +68,10 @@ fn trust_runs_as_typed_and_the_devnet_has_validators() {
         let reader = alloy::signers::local::PrivateKeySigner::random();
         let chain = Chain::connect(session.fact("rpc_url"), deployment, reader).await.unwrap();
         let now = chain.head().await.unwrap().timestamp;
-        (now, chain.committees(sublet_chain::Version::Second, now / EPOCH).await.unwrap().unwrap())
+        (
+            now,
+            chain.validators().committees(sublet_chain::Version::Second, now / EPOCH).await.unwrap().unwrap(),
+        )
     });
     assert_eq!(committees.row.len(), 3);
     assert!(now.abs_diff(sublet_base::wall::unix_seconds()) < 60, "chain time {now} is not the clock's");

@@ -40,7 +40,7 @@ async fn a_host_stays_out_while_it_cannot_run_the_document_and_resigns_where_tha
     let typo = document(1, "1h").replace("image: tiny", "image: tinny");
     let (ada, shop) = unfit_host(&mut net, &founder, ("ada", &write(dir.path(), &typo))).await;
     let (shop, account) =
-        (net.bank.application(shop.parse().unwrap()).await.unwrap(), ada.address().unwrap());
+        (net.bank.infra().application(shop.parse().unwrap()).await.unwrap(), ada.address().unwrap());
     // Out from the second epoch on; a host that went on reporting would be back in the third.
     for number in 2..=4 {
         wait(&net, 3_700).await;
@@ -56,7 +56,7 @@ async fn a_host_stays_out_while_it_cannot_run_the_document_and_resigns_where_tha
     let strict = typo.replace("leave_after: 1m", "leave_after: 1m, most_misses: 2");
     let (ben, strict) = unfit_host(&mut net, &founder, ("ben", &write(dir.path(), &strict))).await;
     let (strict, account) =
-        (net.bank.application(strict.parse().unwrap()).await.unwrap(), ben.address().unwrap());
+        (net.bank.infra().application(strict.parse().unwrap()).await.unwrap(), ben.address().unwrap());
     let has_left = async || Ok((strict.ask(Contract::hostCall { account }).await?.freeAt > 0).then_some(()));
     until("the host does not resign", SOON, has_left).await.unwrap();
     net.down().await.unwrap();

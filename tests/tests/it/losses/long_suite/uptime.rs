@@ -32,8 +32,9 @@ impl Stage {
         {
             self.net.add_node(name, 110 * BASE_UNITS_PER_CTK, None).await.unwrap();
             let node = reconfigured(&mut self.net, name, |text| text + "\n[validator]\nstay = true\n").await;
-            let joined =
-                async || Ok(self.net.bank.validator(version, node.address()?).await?.0.then_some(()));
+            let joined = async || {
+                Ok(self.net.bank.validators().validator(version, node.address()?).await?.0.then_some(()))
+            };
             until("the validator does not join", SOON, joined).await.unwrap();
             all.push(node);
         }
@@ -71,7 +72,7 @@ async fn outage(mut stage: Stage, version: Version, credited: u64) -> Value {
     let rent = ["rent", "--memory", "128MiB", "--uptime", "99.5", "--for", "2h", "--yes"];
     let lease = told(&stage.buyer, &rent).await["id"].as_str().unwrap().to_owned();
     let (bank, buyer) = (stage.net.bank.clone(), stage.buyer.address().unwrap());
-    let is_watched = async || Ok((bank.funds_of(version, buyer).await?.amount > 0).then_some(()));
+    let is_watched = async || Ok((bank.uptime().funds_of(version, buyer).await?.amount > 0).then_some(()));
     until("nobody asks for validators", SOON, is_watched).await.unwrap();
     // A machine that was never reached is rejected without a wait for its credit.
     until_inspected(&stage.buyer).await;
