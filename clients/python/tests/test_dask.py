@@ -65,6 +65,28 @@ def test_dask_computes_on_two_workers_replaces_a_lost_one_and_adapts_to_zero(nod
         assert end_reason(leases[second]) == "closed"
 
 
+def test_dask_moves_results_to_a_successor_before_a_drained_worker_goes(node, home):
+    with (
+        SubletCluster(1, DEBIAN, budget=20, wheels=WHEELS, start_timeout=PATIENCE) as cluster,
+        cluster.get_client() as client,
+    ):
+        cluster.wait_for_workers(1, PATIENCE)
+        (old,) = open_bids()
+        # Random bytes cannot be computed again.
+        data = client.submit(os.urandom, 32, pure=False)
+        before = data.result(PATIENCE)
+        hosts = [home.with_name(name) for name in ("dora", "emil")]
+        (host,) = [it for it in hosts if old in {lease["id"] for lease in sublet("--home", it, "lease", "list")}]
+        # It fails while a machine is left.
+        subprocess.run([os.environ["SUBLET_BIN"], "--home", host, "provider", "drain"])
+        try:
+            assert end_reason(old) == "closed"
+        finally:
+            sublet("--home", host, "provider", "resume")
+        assert len(open_bids() - {old}) == 1
+        assert client.submit(bytes, data).result(PATIENCE) == before
+
+
 def test_dask_closes_a_cluster_whose_budget_pays_for_no_worker(node):
     with SubletCluster(spec=DEBIAN, budget=0.01, wheels=WHEELS) as cluster, cluster.get_client() as client:
         cluster.adapt()

@@ -46,6 +46,9 @@ pub struct BidExtras {
     /// Every provider whose offer fits has declined it for good. Only a new offer could serve it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hopeless: bool,
+    /// Its provider has given notice that the machine will stop, so it needs a successor. Lists leave this out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub must_leave: bool,
     /// What its machine is waiting for although `access` is known: the end of its boot, or of its migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,

@@ -1,8 +1,9 @@
 //! Takes a provider's notices: of maintenance, during which the machine is not given up, and of an isolation.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use ring::signature::{ED25519, UnparsedPublicKey};
 use sublet_core::{Core, EngineError};
 use sublet_market::{
@@ -10,7 +11,7 @@ use sublet_market::{
     maintenance::{MAX_MAINTENANCE_SECONDS, MaintenanceNotice},
     traits::MAINTENANCE,
 };
-use sublet_store::Promise;
+use sublet_store::{Promise, Purchase};
 
 use crate::{hooks::Hooks, machines::Machines, purchases::Purchases};
 
@@ -20,9 +21,13 @@ pub struct Notices {
     hooks: Hooks,
     purchases: Arc<Purchases>,
     machines: Arc<Machines>,
+    given_at: Mutex<HashMap<B256, u64>>,
 }
 
 impl Notices {
+    /// For how many seconds a notice counts. A draining provider repeats it sooner.
+    pub const HOLD_FOR: u64 = 300;
+
     pub(crate) fn new(
         core: &Arc<Core>,
         hooks: &Hooks,
@@ -34,11 +39,20 @@ impl Notices {
             hooks: hooks.clone(),
             purchases: purchases.clone(),
             machines: machines.clone(),
+            given_at: Mutex::default(),
         }
+    }
+
+    /// Whether a machine needs a successor, because its provider has said that it will stop.
+    pub fn must_leave(&self, purchase: &Purchase) -> bool {
+        let holds = |at: &u64| self.core.now() < at + Self::HOLD_FOR;
+        purchase.notice_ends.is_some() || self.given_at.lock().get(&purchase.id).is_some_and(holds)
     }
 
     /// Tells the services that a provider will stop a machine.
     pub fn pass_on_notice(&self, lease: B256) {
+        self.given_at.lock().retain(|_, at| self.core.now() < *at + Self::HOLD_FOR);
+        self.given_at.lock().insert(lease, self.core.now());
         if let Err(error) = self.hooks.iter().try_for_each(|hook| hook.on_notice(lease)) {
             tracing::warn!(%lease, %error, "cannot act on a provider's notice");
         }

@@ -97,6 +97,9 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     all.extend(state.functions.all()?.into_iter().filter_map(of_function));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.services.jobs.views().open()?.into_iter().filter_map(of_job));
+    for (token, what) in state.services.allowances.problems() {
+        all.push(condition(Severity::Warning, ("pool_problem", token), what, "sublet bid list"));
+    }
     all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
     for status in state.services.volumes.all()? {
         all.extend(

@@ -19,7 +19,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    const fn seconds(self) -> u64 {
+    pub(crate) const fn seconds(self) -> u64 {
         match self {
             Self::Declined => 300,
             Self::Failed => 3_600,

@@ -12,6 +12,7 @@
 //! The fleet stores nothing. A [`Member`] is read from its purchase and its lease, so a restart changes no decision.
 
 pub mod avoid;
+pub mod back_off;
 mod member;
 mod top_up;
 
@@ -24,6 +25,9 @@ pub use self::{
     member::{Member, State, claim},
     top_up::TopUp,
 };
+
+/// How many bids of a pool without fixed places may wait for a provider. So many are settled in one batch.
+pub const MAX_STANDING_BIDS: usize = 32;
 
 /// One change to a fleet. It can be taken again if it came to nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +87,8 @@ impl<'a, P: Policy> Fleet<'a, P> {
     }
 
     /// Takes all steps in order, and returns the first error. Running members come first: once one of them cannot be renewed,
-    /// nothing is rented, and the `standing_bids` are cancelled to free their budget.
+    /// nothing is rented, and the `standing_bids` are cancelled to free their budget. Nor is anything rented once one cannot be
+    /// ended, because that one is still paid.
     pub async fn apply(
         &mut self,
         steps: Vec<Step<P::Need>>,
@@ -91,13 +96,14 @@ impl<'a, P: Policy> Fleet<'a, P> {
     ) -> Result<(), EngineError> {
         let mut outcome = Ok(());
         let mut is_short = false;
+        let mut is_full = false;
         for step in steps {
             let taken = match step {
-                Step::Rent(_) if is_short => continue,
+                Step::Rent(_) if is_short || is_full => continue,
                 Step::Rent(need) => self.rent(need).await.map(drop),
                 Step::Renew(lease) => self.renew(lease, false).await.inspect_err(|_| is_short = true),
                 Step::PayAhead(lease) => self.renew(lease, true).await,
-                Step::Release(lease) => self.policy.release(self.buyer, lease),
+                Step::Release(id) => self.policy.release(self.buyer, id).inspect_err(|_| is_full = true),
             };
             outcome = outcome.and(taken);
         }

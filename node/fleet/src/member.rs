@@ -7,7 +7,7 @@ use sublet_base::phase::BuyerPhase;
 use sublet_buyer::hooks::Claim;
 use sublet_chain::LeaseView;
 use sublet_core::{Core, ledger::Cost};
-use sublet_market::LeaseState;
+use sublet_market::{EndReason, LeaseState};
 use sublet_store::{ChainLease, Purchase, Store, StoreError};
 
 /// How far a member is.
@@ -71,6 +71,14 @@ impl<R> Member<R> {
     /// Whether neither side has ended it. One whose funds have run out is open until somebody does.
     pub fn is_open(&self) -> bool {
         is_open(&self.purchase, self.lease.as_ref())
+    }
+
+    /// Why it has failed, if this node has given up on its machine, or its provider on the lease.
+    pub fn failure(&self) -> Option<&str> {
+        let lease = self.lease.as_ref().filter(|_| self.purchase.ending.is_none());
+        let reason = lease.and_then(|it| it.end.as_ref().map(|end| end.reason).or(it.view.reason));
+        let is_given_up = matches!(reason, Some(EndReason::Aborted | EndReason::ProviderClosed));
+        self.purchase.failure.as_deref().or(is_given_up.then_some("its provider has given it up"))
     }
 
     /// Who has accepted its bid.

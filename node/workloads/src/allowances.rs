@@ -1,35 +1,39 @@
 //! Requests of API tokens with a budget. They reach nothing else of the owner's, and the ledger limits what they cost.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
-use alloy_primitives::{B256, hex};
+use alloy_primitives::{Address, B256, hex};
+use parking_lot::Mutex;
+use sublet_base::phase::BuyerPhase;
 use sublet_buyer::{Buyer, NewBid};
 use sublet_chain::TxReport;
 use sublet_core::{
     EngineError,
     error::{Kind, ServiceError},
     ledger::Allowance,
-    relay::min_top_up,
 };
-use sublet_fleet::{Fleet, Member, Policy, TopUp};
+use sublet_fleet::{MAX_STANDING_BIDS, back_off};
 use sublet_market::Explanation;
 use sublet_network::nets::Nets;
-use sublet_runtime::Runner;
 use sublet_store::{Net, Purchase, TOKEN_LABEL};
-use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The label with which a bid asks for [`Allowances::renew_while_connected`].
-const RENEW: (&str, &str) = ("sublet/renew", "connected");
-const RENEW_EVERY: Duration = Duration::from_secs(10);
+/// A token's bids with the same value of this label are one pool, whose client rents, renews and closes them, as Dask does.
+const POOL_LABEL: &str = "sublet/pool";
+/// For how many seconds a refusal is shown. A client that still needs what it asked for asks again sooner.
+const SHOWN_FOR: u64 = 60;
 
-/// Such a machine could keep a deployment from replacing its own of that name.
 #[derive(Debug, thiserror::Error)]
-#[error("a token with a budget cannot use a name that ends in a hyphen and a number: choose another")]
-struct NumberedName;
+enum Refusal {
+    /// Such a machine could keep a deployment from replacing its own of that name.
+    #[error("a token with a budget cannot use a name that ends in a hyphen and a number: choose another")]
+    NumberedName,
+    #[error("{MAX_STANDING_BIDS} bids of this pool wait for a provider: bid again when one is taken")]
+    TooManyBids,
+}
 
-impl ServiceError for NumberedName {
+impl ServiceError for Refusal {
     fn kind(&self) -> Kind {
-        Kind::Invalid
+        if matches!(self, Self::NumberedName) { Kind::Invalid } else { Kind::Unavailable }
     }
 }
 
@@ -37,12 +41,16 @@ impl ServiceError for NumberedName {
 pub struct Allowances {
     buyer: Arc<Buyer>,
     nets: Arc<Nets>,
+    /// Held from counting a pool's bids until the next one is stored.
+    posting: tokio::sync::Mutex<()>,
+    /// The last refusal of each token's pools, and its chain time.
+    problems: Mutex<BTreeMap<String, (String, u64)>>,
 }
 
 impl Allowances {
     /// For the bids of this buyer.
     pub fn new(buyer: Arc<Buyer>, nets: Arc<Nets>) -> Self {
-        Self { buyer, nets }
+        Self { buyer, nets, posting: tokio::sync::Mutex::default(), problems: Mutex::default() }
     }
 
     /// Posts a bid with the token's label, and with its own private network and volumes.
@@ -53,7 +61,7 @@ impl Allowances {
     ) -> Result<(Purchase, Explanation), EngineError> {
         let core = self.buyer.core();
         if new.machine.name.as_ref().and_then(|name| name.rsplit_once('-')?.1.parse::<u32>().ok()).is_some() {
-            return Err(NumberedName.into());
+            return Err(Refusal::NumberedName.into());
         }
         let series = match new.policy.reservation {
             Some(id) => core.chain.reservations().series(id.series).await?,
@@ -81,62 +89,46 @@ impl Allowances {
             }
             new.net = Some(namespace);
         }
+        if !new.policy.labels.contains_key(POOL_LABEL) {
+            return self.buyer.bids.post_bid(new).await;
+        }
+        let _turn = self.posting.lock().await;
+        new.avoid = self.check_pool(token, &new)?;
         self.buyer.bids.post_bid(new).await
+    }
+
+    /// Applies the fleet's limit and back-off. Returns the providers that have failed the pool, unless no other fits.
+    fn check_pool(&self, token: &Allowance, new: &NewBid) -> Result<Vec<Address>, EngineError> {
+        let core = self.buyer.core();
+        let pool = new.policy.labels.get(POOL_LABEL);
+        let is_own =
+            |it: &Purchase| token.covers(&it.policy.labels) && it.policy.labels.get(POOL_LABEL) == pool;
+        let standing = core.store.all_where(|it| is_own(it) && it.phase == BuyerPhase::Seeking)?;
+        if standing.len() >= MAX_STANDING_BIDS {
+            return Err(Refusal::TooManyBids.into());
+        }
+        let failed = back_off::check_leases(core, is_own).inspect_err(|why| self.note(token, "rent", why))?;
+        let quotes = self.buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?;
+        let has_other = quotes.iter().any(|quote| !failed.contains(&quote.offer.order.provider));
+        Ok(if has_other { failed } else { Vec::new() })
     }
 
     /// Buys more time for one of the token's leases.
     pub async fn top_up(&self, token: &Allowance, id: B256, seconds: u32) -> Result<TxReport, EngineError> {
-        self.buyer.purchases.get(id)?;
-        self.buyer.funding.top_up(Some(token), id, seconds).await
+        let is_pooled = self.buyer.purchases.get(id)?.policy.labels.contains_key(POOL_LABEL);
+        let sent = self.buyer.funding.top_up(Some(token), id, seconds).await;
+        if is_pooled { sent.inspect_err(|why| self.note(token, "renew", why)) } else { sent }
     }
 
-    /// Renews a lease with the label `sublet/renew=connected` until the result is dropped, and while `token` yields the budget
-    /// that pays. Hold the result with the token's connection to the machine, so that a client that dies leaves nothing that renews.
-    pub fn renew_while_connected(
-        &self,
-        lease: B256,
-        token: impl Fn() -> Option<Allowance> + Send + Sync + 'static,
-    ) -> Option<DropGuard> {
-        self.buyer.purchases.get(lease).ok()?.policy.labels.get(RENEW.0).filter(|value| *value == RENEW.1)?;
-        let buyer = Arc::clone(&self.buyer);
-        let stop = CancellationToken::new();
-        let guard = stop.clone().drop_guard();
-        tokio::spawn(async move {
-            let pass = || async {
-                let Some(token) = token() else { return Ok(()) };
-                Fleet::new(&buyer, &mut TokenPolicy { token, now: buyer.core().now() })
-                    .renew(lease, false)
-                    .await
-            };
-            Runner::every(RENEW_EVERY, &stop).run("a connected token's lease", pass).await;
-        });
-        Some(guard)
-    }
-}
-
-/// Renews machines that their client rents and closes, as a Dask cluster does.
-struct TokenPolicy {
-    token: Allowance,
-    now: u64,
-}
-
-impl Policy for TokenPolicy {
-    type Need = Infallible;
-
-    async fn bid(&mut self, need: Infallible) -> Result<Option<NewBid>, EngineError> {
-        match need {}
+    fn note(&self, token: &Allowance, verb: &str, error: &EngineError) {
+        let what = format!("a pool of the token {} cannot {verb} a machine: {error}", token.label);
+        self.problems.lock().insert(token.label.clone(), (what, self.buyer.core().now()));
     }
 
-    /// Half of the prepaid time when half is left.
-    fn top_up(&mut self, member: &Member, _: bool) -> Result<Option<TopUp>, EngineError> {
-        let half = member.purchase.bid.order.duration / 2;
-        let is_due = member.is_open()
-            && member.granted_until().is_some_and(|until| until <= self.now + u64::from(half));
-        let wanted = half.max(min_top_up(&member.purchase));
-        Ok(is_due.then_some(TopUp { wanted, minimum: wanted, ahead: half }))
-    }
-
-    fn token(&self) -> Result<Option<Allowance>, EngineError> {
-        Ok(Some(self.token.clone()))
+    /// The labels of the tokens whose pools back off or cannot renew, each with the reason.
+    pub fn problems(&self) -> Vec<(String, String)> {
+        let mut problems = self.problems.lock();
+        problems.retain(|_, (_, at)| self.buyer.core().now() < *at + SHOWN_FOR);
+        problems.iter().map(|(token, (what, _))| (token.clone(), what.clone())).collect()
     }
 }

@@ -218,6 +218,48 @@ fn a_tokens_machine_is_evacuated_within_its_budget_and_beyond_it_only_by_the_own
 }
 
 #[test]
+fn a_tokens_pool_avoids_providers_backs_off_and_learns_of_a_notice() {
+    scenario(async |world| {
+        let mut providers = Vec::new();
+        for name in ["ada", "ben", "cyd"] {
+            providers.push(world.provider(name, "").await?);
+        }
+        let owner = world.buyer("kim", "").await?;
+        sleep(5).await;
+        let agent = Agent::new(&owner, "agent", 3_000).await?;
+        let pooled = json!({ "labels": { "sublet/pool": "workers" } });
+        for _ in 0..2 {
+            let lease = agent.rent(pooled.clone()).await?;
+            world.until_running(lease).await?;
+            let at = providers.iter().position(|it| it.node.address == world.lease(lease).provider);
+            let provider = providers.remove(at.expect("a provider that has failed is avoided"));
+            world.sabotage(lease);
+            provider.node.post(&format!("leases/{lease}/close"), Value::Null).await?;
+            sleep(25).await;
+        }
+        let has_problem = async || status(&owner.node).await.contains(&"pool_problem".to_owned());
+        let refusal = agent.rent(pooled.clone()).await.unwrap_err().to_string();
+        assert!(refusal.contains("2 machines in a row have failed"), "{refusal}");
+        assert!(has_problem().await);
+        sleep(70).await;
+        assert!(!has_problem().await);
+
+        let lease = agent.rent(pooled).await?;
+        world.until_running(lease).await?;
+        assert_eq!(world.lease(lease).provider, providers[0].node.address);
+        assert_over_budget(agent.top_up(lease, 3_000).await);
+        assert!(has_problem().await);
+
+        let path = format!("bids/{lease}");
+        assert_eq!(agent.call("GET", &path, Value::Null).await?["must_leave"], Value::Null);
+        providers[0].node.post("provider/drain", Value::Null).await?;
+        sleep(45).await;
+        assert_eq!(agent.call("GET", &path, Value::Null).await?["must_leave"], true);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_token_pays_the_list_price_for_the_reserved_time_that_it_uses() {
     scenario(async |world| {
         let provider = world.provider("ada", "").await?;

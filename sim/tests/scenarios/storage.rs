@@ -140,6 +140,32 @@ fn is_rejected_and_replaced(fault: &str) {
 }
 
 #[test]
+fn a_volume_backs_off_when_a_replacement_fails_too() {
+    scenario(async |world| {
+        let mut market = market(world, 2).await?;
+        market.stores.push(world.storage_provider("sol").await?);
+        let buyer = &market.buyer;
+        let steady = current(buyer).await[0].lease;
+        let give_up_the_other = async || {
+            let copy = current(buyer).await.into_iter().find(|it| it.lease != steady).unwrap();
+            world.sabotage(copy.lease);
+            market.holder(&copy).node.post(&format!("leases/{}/close", copy.lease), Value::Null).await
+        };
+        give_up_the_other().await?;
+        sleep(90).await;
+        give_up_the_other().await?;
+        sleep(40).await;
+        let storage = volume(buyer).await.storage.unwrap();
+        assert_eq!(storage.copies.len(), 1);
+        assert!(storage.problem.unwrap().contains("in a row have failed"));
+        assert!(status(&buyer.node).await.contains(&"copies_short".to_owned()));
+        sleep(150).await;
+        assert_eq!(current(buyer).await.len(), 2);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_lost_only_copy_is_made_again_from_the_machine() {
     scenario(async |world| {
         let Market { buyer, machine, .. } = market(world, 1).await?;

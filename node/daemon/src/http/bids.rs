@@ -56,7 +56,9 @@ pub(super) async fn show(State(state): State<ApiState>, Path(id): Path<B256>) ->
     let hopeless = purchase.phase == BuyerPhase::Seeking && state.buyer.candidates.is_hopeless(&purchase);
     let has_access = purchase.access.is_some();
     let waits_for = if has_access { state.buyer.waits_for(&purchase)?.map(str::to_owned) } else { None };
+    let must_leave = state.buyer.notices.must_leave(&purchase);
     let mut bid = full(purchase, explanation.as_ref());
+    bid.extras.must_leave = must_leave;
     let waits = matches!(bid.phase, BuyerPhase::Accepted | BuyerPhase::Settled | BuyerPhase::Leased);
     if waits && bid.access.is_none() {
         bid.base.trouble = state.core.stall().or(bid.base.trouble);

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use alloy_primitives::B256;
 use sublet_buyer::{NewBid, quoter::Quoter, units};
 use sublet_core::{EngineError, error::LocalError};
-use sublet_fleet::claim;
+use sublet_fleet::{back_off, claim};
 use sublet_infra::{BidPolicy, Group, Prefer, Text};
 use sublet_market::{
     MachineSpec, Traits,
@@ -16,7 +16,6 @@ use sublet_store::{DeployedMachine, Deployment};
 use sublet_volumes::volumes;
 
 use super::{
-    back_off,
     decide::{Wish, has_net, is_current, new_record},
     error::{DeploymentError, Shortfall},
     observed::Observed,
@@ -92,7 +91,11 @@ fn may_buy(observed: &Observed<'_>, host: &str) -> Result<bool, EngineError> {
         return Ok(false);
     }
     if let Some(loss) = deployment.losses.get(host) {
-        back_off::check(host, loss, core.now(), deployment.is_pool)?;
+        if !deployment.is_pool && back_off::is_paused(loss) {
+            return Err(DeploymentError::Paused { host: host.to_owned(), loss: loss.clone() }.into());
+        }
+        back_off::check(loss, core.now())
+            .map_err(|why| DeploymentError::BackingOff { host: host.to_owned(), why })?;
     }
     match buyer.purchases.unaccounted_for(host)? {
         None => Ok(true),

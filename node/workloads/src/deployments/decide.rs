@@ -7,11 +7,9 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::B256;
-use sublet_fleet::State;
+use sublet_fleet::{State, back_off::is_paused};
 use sublet_infra::{Group, Restart, Template, confidential::TEE};
 use sublet_store::{DeployedMachine, Deployment};
-
-use super::back_off::is_paused;
 
 /// A machine of the deployment whose lease is not over.
 #[derive(Debug, Clone)]

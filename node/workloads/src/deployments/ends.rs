@@ -7,13 +7,13 @@ use sublet_core::{Core, EngineError, follower::reverted_leases, incidents::MACHI
 use sublet_fleet::{
     Member, State,
     avoid::{self, Fault},
+    back_off::failures_after,
 };
 use sublet_infra::Restart;
 use sublet_market::{EndReason, traits::DISK_KEPT};
 use sublet_store::{DeployedMachine, Deployment, Ending, Loss, Purchase};
 
 use super::{
-    back_off::failures_after,
     decide::{Fate, fate},
     observed::{Machine, Observed},
     offers,
@@ -68,8 +68,7 @@ pub(super) fn record_loss(observed: &Observed<'_>, machine: &Machine) -> Result<
     let now = observed.core.now();
     let host = purchase.manifest.hostname.as_deref().unwrap_or_default();
     let reason = lease.as_ref().and_then(|it| it.end.as_ref().map(|end| end.reason).or(it.view.reason));
-    let given_up = matches!(reason, Some(EndReason::Aborted | EndReason::ProviderClosed));
-    let has_failed = purchase.failure.is_some() || (given_up && purchase.ending.is_none());
+    let has_failed = machine.failure().is_some();
     // A node that was restored from a backup learns of a close from the chain alone.
     let was_ended = matches!(purchase.ending, Some(Ending::Close | Ending::Reject))
         || matches!(reason, Some(EndReason::Closed | EndReason::Rejected));
@@ -81,8 +80,7 @@ pub(super) fn record_loss(observed: &Observed<'_>, machine: &Machine) -> Result<
         Some(failure) => failure,
         None if by_owner => "its lease was ended by hand",
         None if purchase.restore => "its migration has failed",
-        None if given_up => "its provider has given it up",
-        None => "its funds have ended",
+        None => machine.failure().unwrap_or("its funds have ended"),
     };
     observed.update(|deployment| {
         let restart = deployment.template.groups.get(&record.group).map(|group| group.restart);

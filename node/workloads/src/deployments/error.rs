@@ -2,8 +2,8 @@
 
 use alloy_primitives::B256;
 use sublet_core::error::{Kind, ServiceError};
+use sublet_fleet::back_off::BackingOff;
 use sublet_infra::{DocumentError, budget::OverBudget};
-use sublet_market::amount::format_duration;
 use sublet_store::{Deployment, Loss};
 
 /// Why a deployment cannot be changed or fulfilled.
@@ -40,17 +40,12 @@ pub(crate) enum DeploymentError {
     Unknown { name: String },
     #[error("cannot ask http://{group}:{port} for its metric: {why}")]
     Metric { group: String, port: u16, why: MetricError },
-    #[error("{host}: {} machines in a row have failed (the last: {}); {}", loss.failures, loss.why, after_pause(*pause))]
-    BackingOff { host: String, loss: Loss, pause: Option<u64> },
+    #[error("{host}: {why}")]
+    BackingOff { host: String, why: BackingOff },
+    #[error("{host}: {} machines in a row have failed (the last: {}); it is paused: remove the cause, then run `sublet deploy apply` again", loss.failures, loss.why)]
+    Paused { host: String, loss: Loss },
     #[error("{host} must migrate, but is not running: run `sublet lease start {host}`")]
     Stopped { host: String },
-}
-
-fn after_pause(seconds: Option<u64>) -> String {
-    match seconds {
-        Some(seconds) => format!("the next one is rented {} after that", format_duration(seconds)),
-        None => "it is paused: remove the cause, then run `sublet deploy apply` again".to_owned(),
-    }
 }
 
 /// Why a budget does not suffice, with the remedy. A pool has no document that its owner could change.
@@ -93,6 +88,7 @@ impl ServiceError for DeploymentError {
             Self::Alarm { .. }
             | Self::MayBeAdopted { .. }
             | Self::Metric { .. }
+            | Self::Paused { .. }
             | Self::BackingOff { .. } => Kind::Unavailable,
             Self::OverBudget { .. } | Self::NotRenewed { .. } | Self::NotPaidAhead { .. } => Kind::Funds,
             Self::Unknown { .. } => Kind::NotFound,

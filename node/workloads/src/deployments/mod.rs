@@ -12,7 +12,6 @@
 //! finds its place empty. Which lease belongs to which place is on disk before its bid is signed, and what it may cost is
 //! counted before: after a crash nothing is bought twice, and no budget is exceeded.
 
-mod back_off;
 mod buy;
 mod decide;
 mod ends;

@@ -141,13 +141,8 @@ impl Setbacks {
     }
 
     /// Takes a machine out of the scheduler.
-    pub(super) fn remove(
-        &mut self,
-        scheduler: &mut Scheduler,
-        &JobMachine { lease, provider, .. }: &JobMachine,
-        exit: Exit,
-        time: u64,
-    ) {
+    pub(super) fn remove(&mut self, scheduler: &mut Scheduler, member: &Lease, exit: Exit, time: u64) {
+        let JobMachine { lease, provider, .. } = member.record;
         let worker = scheduler.remove_worker(lease, matches!(exit, Exit::RunOut | Exit::Failed(_)));
         let (why, rest) = match exit {
             Exit::Unneeded | Exit::RunOut => return,
@@ -167,7 +162,9 @@ impl Setbacks {
                 if works_elsewhere && !self.is_resting(provider, time) {
                     scheduler.tally.blame(provider);
                 }
-                avoid::record(&mut self.failed, [(provider, Fault::Failed)], time);
+                // A notice is no failure. It still counts as a false start, so that notices cannot use up the budget.
+                let has_notice = member.record.has_notice || member.purchase.notice_ends.is_some();
+                avoid::record(&mut self.failed, (!has_notice).then_some((provider, Fault::Failed)), time);
                 self.false_starts
                     .extend(worker.filter(|it| !it.has_delivered && !it.is_inherited).map(|_| provider));
                 (format!("a machine has failed: {why}"), AVOID_FAILED)

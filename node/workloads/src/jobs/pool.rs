@@ -119,7 +119,7 @@ impl Pool {
                     lease.state = State::Leaving;
                 }
                 self.sessions.remove(&lease.record.lease);
-                loaded.change(|scheduler| self.setbacks.remove(scheduler, &lease.record, exit, time))?;
+                loaded.change(|scheduler| self.setbacks.remove(scheduler, lease, exit, time))?;
             } else if lease.state == State::Up {
                 self.keep_session(&lease.record);
             } else if lease.state == State::Starting && !is_accepted(lease) {

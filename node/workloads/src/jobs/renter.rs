@@ -13,7 +13,7 @@ use sublet_core::{
     random,
     relay::min_top_up,
 };
-use sublet_fleet::{Member, Policy, State, TopUp, claim};
+use sublet_fleet::{MAX_STANDING_BIDS, Member, Policy, State, TopUp, claim};
 use sublet_market::{
     Quote, TradeTerms,
     amount::format_about,
@@ -26,8 +26,6 @@ use super::{
     sizing::{self, Candidate},
 };
 
-/// Unsettled bids in all: they fit into one batch.
-const MAX_BIDS: usize = 32;
 /// The seconds of blocks that one provider may need for this job's settlements, and for its activations.
 const SETTLING_TIME: u64 = 16;
 const ACTIVATING_TIME: u64 = 96;
@@ -82,7 +80,7 @@ impl<'a> Renter<'a> {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.starting.iter().filter(|(_, is_unsettled)| *is_unsettled).count() < MAX_BIDS
+        self.starting.iter().filter(|(_, is_unsettled)| *is_unsettled).count() < MAX_STANDING_BIDS
     }
 
     /// A provider sends one transaction for each block, and loses its bond if it activates late.

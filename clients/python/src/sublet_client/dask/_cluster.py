@@ -5,6 +5,7 @@ import asyncio
 import dataclasses
 import itertools
 import logging
+import secrets
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -24,6 +25,7 @@ from .._node import Node
 from .._spec import Spec, bid_for
 from ._budget import capped
 from ._mesh import LOOPBACK, Mesh
+from ._rental import Pool
 from ._software import Software
 from ._threads import in_thread
 from ._worker import Shared, SubletWorker
@@ -78,6 +80,9 @@ class SubletCluster(SpecCluster):
         """Why the cluster has closed itself."""
         self._spec = spec
         self._numbers = itertools.count()
+        self._leaving: dict[str, SubletWorker] = {}
+        """Workers under notice, by their successors' names. Scaling does not count them."""
+        self._noticed: set[str] = set()
         self._monitor: asyncio.Task[None] | None = None
         self._resources = ExitStack()
         try:
@@ -85,7 +90,8 @@ class SubletCluster(SpecCluster):
             # Fails at once if nobody sells such machines.
             bid_for(node._connection, spec)
             connection = self._resources.enter_context(capped(node._connection, limit))
-            shared = Shared(connection, spec, software, Mesh(), start_timeout)
+            pool = Pool(connection, spec, f"dask-{secrets.token_hex(4)}", start_timeout)
+            shared = Shared(pool, software, Mesh(), start_timeout)
             worker = {"cls": SubletWorker, "options": {"shared": shared}}
             listen = {"protocol": "tls", "host": LOOPBACK, "port": 0, "dashboard_address": f"{LOOPBACK}:0"}
             scheduler = {"cls": Scheduler, "options": {**listen, "security": security, "dashboard": True}}
@@ -111,6 +117,8 @@ class SubletCluster(SpecCluster):
     async def _close(self) -> None:
         if self._monitor and not self.error:
             self._monitor.cancel()
+        self.workers.update({worker.name: worker for worker in self._leaving.values()})
+        self._leaving.clear()
         try:
             await super()._close()
         finally:
@@ -119,6 +127,8 @@ class SubletCluster(SpecCluster):
     async def _watch(self) -> None:
         """Replaces lost workers. Closes the cluster if none can start, or else computations would wait for ever."""
         while self.status == Status.running:
+            self._start_successors()
+            self._retire_leaving()
             errors = self._start_errors()
             if errors and len(errors) == len(self.worker_spec):
                 self.error = errors[-1]
@@ -131,6 +141,29 @@ class SubletCluster(SpecCluster):
             if set(self.worker_spec) != set(self.workers):
                 self._correct_state()
             await asyncio.sleep(POLL_SECONDS)
+
+    def _start_successors(self) -> None:
+        """Gives the place of each worker under notice to a new one, once."""
+        for name, worker in list(self.workers.items()):
+            if worker.has_notice and worker.has_joined and name in self.worker_spec and name not in self._noticed:
+                successor = self._new_worker_name(0)
+                logger.info("%s: its provider has given notice; starting %s in its place", name, successor)
+                self._noticed.add(name)
+                self.worker_spec[successor] = self.worker_spec.pop(name)
+                self._leaving[successor] = self.workers.pop(name)
+
+    def _retire_leaving(self) -> None:
+        """Retires a worker under notice once its successor can take its results. If that cannot start, it stays."""
+        for name, worker in list(self._leaving.items()):
+            successor = self.workers.get(name)
+            is_wanted = name in self.worker_spec
+            if is_wanted and not (successor and (successor.has_joined or successor.error)):
+                continue
+            # A worker without an entry in worker_spec is retired next.
+            self.workers[worker.name] = self._leaving.pop(name)
+            is_alive = any(state.name == worker.name for state in self.scheduler.workers.values())
+            if is_wanted and is_alive and successor and successor.error:
+                self.worker_spec[worker.name] = self.worker_spec.pop(name)
 
     def _start_errors(self) -> list[SubletError]:
         return [worker.error for name, worker in self.workers.items() if worker.error and name in self.worker_spec]

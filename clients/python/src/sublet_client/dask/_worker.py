@@ -10,11 +10,10 @@ from distributed.comm.addressing import get_address_host_port
 from distributed.core import Status
 from distributed.deploy.spec import ProcessInterface
 
-from .._connection import POLL_SECONDS, Connection
+from .._connection import POLL_SECONDS
 from .._exceptions import SubletError
-from .._spec import Spec
 from ._mesh import Mesh
-from ._rental import rented
+from ._rental import Pool, rented
 from ._software import InstallError, Software
 from ._ssh import login
 from ._threads import in_thread
@@ -30,8 +29,7 @@ PAUSE_SECONDS = 10
 class Shared:
     """What the workers of a cluster have in common."""
 
-    connection: Connection
-    spec: Spec
+    pool: Pool
     software: Software
     mesh: Mesh
     start_timeout: float
@@ -46,9 +44,11 @@ class SubletWorker(ProcessInterface):
         self.lease: str | None = None
         self.error: SubletError | None = None
         """Why it has given up starting."""
+        self.has_joined = False
+        self.has_notice = False
+        """Whether its provider has announced that its machine will stop."""
         self._scheduler = scheduler
         self._shared = shared
-        self._has_joined = False
         self._deadline: asyncio.Timeout | None = None
         self._task: asyncio.Task[None] | None = None
 
@@ -66,12 +66,16 @@ class SubletWorker(ProcessInterface):
 
     def mark_joined(self) -> None:
         """From now on, the scheduler reports the worker's loss, and the cluster replaces it."""
-        self._has_joined = True
+        self.has_joined = True
         if self._deadline and not self._deadline.expired():
             self._deadline.reschedule(None)
 
+    def _mark_noticed(self) -> None:
+        self.has_notice = True
+
     async def _supervise(self) -> None:
         for attempt in range(1, ATTEMPTS + 1):
+            self.has_notice = False
             try:
                 error = SubletError(f"the worker has exited: {await self._serve()}")
             except SubletError as failure:
@@ -80,7 +84,7 @@ class SubletWorker(ProcessInterface):
                 error = SubletError("the worker did not start in time: raise start_timeout", "waiting")
             except Exception as failure:
                 error = SubletError(f"the connection to the machine has failed: {failure!r}", "unavailable")
-            if self._has_joined or self.status != Status.running:
+            if self.has_joined or self.status != Status.running:
                 logger.info("%s: %s", self.name, error)
                 return
             logger.warning("%s cannot start: %s", self.name, error)
@@ -94,7 +98,7 @@ class SubletWorker(ProcessInterface):
         shared, key = self._shared, asyncssh.generate_private_key("ssh-ed25519")
         _, scheduler_port = get_address_host_port(self._scheduler)
         async with (
-            rented(shared.connection, shared.spec, key.export_public_key().decode().strip()) as lease,
+            rented(shared.pool, key.export_public_key().decode().strip(), self._mark_noticed) as lease,
             asyncio.timeout(shared.start_timeout) as deadline,
         ):
             self.lease, self._deadline = lease.id, deadline
@@ -102,7 +106,7 @@ class SubletWorker(ProcessInterface):
                 logger.info("%s: renting %s", self.name, lease.id)
                 while not (access := await in_thread(lease.access)):
                     await asyncio.sleep(POLL_SECONDS)
-                async with login(shared.connection, lease.id, access, key) as ssh:
+                async with login(shared.pool.connection, lease.id, access, key) as ssh:
                     logger.info("%s: installing", self.name)
                     await shared.software.install(ssh)
                     async with shared.mesh.join(ssh, scheduler_port) as port:

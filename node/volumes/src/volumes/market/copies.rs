@@ -1,14 +1,13 @@
 //! A volume's copies, with what the buyer and the chain know of their leases.
 
 use alloy_primitives::Address;
+use sublet_buyer::Notices;
 use sublet_core::Core;
 use sublet_fleet::Member;
 use sublet_store::{ChainLease, Purchase, StoragePlan, StoreError, Volume, VolumeCopy};
 
 /// How long a copy may fail before the volume goes on without it, seconds. It is longer than the usual maintenance.
 pub(super) const PATIENCE: u64 = 900;
-/// A draining provider repeats its notice within this time, seconds.
-const NOTICE_HOLDS: u64 = 300;
 
 /// One open bid or lease for storage.
 #[derive(Debug, Clone, Default)]
@@ -35,7 +34,7 @@ impl CopyStatus {
 
     /// Whether its provider wants it to leave, at the chain time `now`.
     pub(super) fn is_unwanted(&self, now: u64) -> bool {
-        now < self.record.notice_at + NOTICE_HOLDS
+        now < self.record.notice_at + Notices::HOLD_FOR
     }
 
     /// Whether it has answered the last poll, and had the newest backup.

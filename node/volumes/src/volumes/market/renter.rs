@@ -7,6 +7,7 @@ use sublet_core::{EngineError, error::Kind, incidents::COPY_LOST, ledger::Allowa
 use sublet_fleet::{
     Fleet, Member, Policy, TopUp,
     avoid::{self, Fault},
+    back_off,
 };
 use sublet_infra::BidPolicy;
 use sublet_market::{DEFAULT_ACTIVATE_WITHIN, EndReason, MachineSpec, TradeTerms, Traits, storage};
@@ -204,6 +205,11 @@ impl Policy for CopyPolicy<'_> {
         if quotes.iter().all(|quote| new.avoid.contains(&quote.offer.order.provider)) {
             return Err(VolumeError::NoStorageOffer { gib: plan.gib }.into());
         }
+        // A provider that is no longer avoided is forgiven, so `volume set --to market` also ends the wait.
+        back_off::check_leases(buyer.core(), |it| {
+            let is_avoided = it.accept.as_ref().is_some_and(|it| new.avoid.contains(&it.order.provider));
+            is_avoided && it.is_storage() && it.policy.labels.get(LABEL) == Some(&volume.name)
+        })?;
         Ok(Some(new))
     }
 
