@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use alloy::{network::TransactionBuilder as _, providers::Provider as _, rpc::types::TransactionRequest};
 use alloy_primitives::{Address, Bytes, TxKind, keccak256};
+use sublet_market::relay::Direction;
 
 use crate::{error::ChainError, rpc::Rpc};
 
@@ -43,6 +44,22 @@ impl Work {
     /// All transactions of a short lease: its settlement, its activation, a claim and its end.
     pub const TRADE: Self =
         Self { transactions: 4, data_bytes: 1_000, new_slots: 3, execution: 60_000, ..Self::TRANSACTION };
+
+    /// A market's first deposit, with 80,000 gas for a token behind a proxy and an owner that checks its signature (ERC-1271).
+    pub(crate) const DEPOSIT: Self =
+        Self { data_bytes: 500, new_slots: 5, execution: 180_000, ..Self::TRANSACTION };
+
+    /// A withdrawal to two empty wallets, or a reject with its fee, with as much to spare.
+    pub(crate) const WITHDRAWAL: Self =
+        Self { data_bytes: 800, new_slots: 3, execution: 140_000, ..Self::TRANSACTION };
+
+    /// What a relayer's fee is quoted for, and what it lets the order do at most. No owner has a part in that.
+    pub(crate) const fn of_relay(direction: Direction) -> Self {
+        match direction {
+            Direction::Deposit => Self::DEPOSIT,
+            Direction::Withdrawal => Self::WITHDRAWAL,
+        }
+    }
 }
 
 /// A chain's prices, in gas.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::watcher::Finality;
+use crate::finality::Finality;
 
 /// The chain of anvil and Hardhat, whose blocks and clock follow no rule.
 const DEVELOPMENT_CHAIN: u64 = 31_337;

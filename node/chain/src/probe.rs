@@ -8,9 +8,9 @@ use alloy_primitives::B256;
 use super::{
     deployment::Deployment,
     error::ChainError,
+    finality::Finality,
     rpc::{Head, Rpc, Start},
     sender::l1_fee,
-    watcher::Finality,
 };
 
 /// How often the height is asked for, to see it go back.

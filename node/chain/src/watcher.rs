@@ -43,7 +43,7 @@ use super::{
     verify::serves,
 };
 
-pub use self::config::{Finality, WatchConfig};
+pub use self::config::WatchConfig;
 
 /// Events that wait for a slow consumer; then the watcher waits too.
 const CHANNEL: usize = 64;

@@ -15,7 +15,7 @@ use crate::{
     deployment::{DEPOSITS, RECLAIMS, VOUCHERS},
     error::ChainError,
     event,
-    gate::work_of_relay,
+    gas::Work,
     payment_call::{closing, relay_name, withdrawal},
 };
 
@@ -89,7 +89,7 @@ impl PaymentsClient<'_> {
             Direction::Deposit => self.0.deployment().companion(DEPOSITS).map(drop)?,
             Direction::Withdrawal => self.0.deployment().require_current()?,
         }
-        let wei = self.0.gas().price_of_work(work_of_relay(direction)).await?;
+        let wei = self.0.gas().price_of_work(Work::of_relay(direction)).await?;
         let cost: u128 = (U256::from(wei) * U256::from(native_price) / U256::from(WEI)).saturating_to();
         Ok(self.0.deployment().unit().coins(cost).saturating_add(1))
     }

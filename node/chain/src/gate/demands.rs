@@ -1,11 +1,7 @@
 //! What a call for someone else may do, and until when it can succeed. Both follow from the call, so no caller can forget one.
 
 use alloy_primitives::Address;
-use sublet_market::{
-    Accept, Bid, LeaseState,
-    relay::{Direction, RelayProof},
-    sponsor::VoucherState,
-};
+use sublet_market::{Accept, Bid, LeaseState, relay::RelayProof, sponsor::VoucherState};
 
 use super::Purpose;
 use crate::{
@@ -17,10 +13,6 @@ use crate::{
     signed::{read_end, read_errand},
 };
 
-/// A market's first deposit, with 80,000 gas for a token behind a proxy and an owner that checks its signature (ERC-1271).
-const DEPOSIT: Work = Work { data_bytes: 500, new_slots: 5, execution: 180_000, ..Work::TRANSACTION };
-/// A withdrawal to two empty wallets, or a reject with its fee, with as much to spare.
-const WITHDRAWAL: Work = Work { data_bytes: 800, new_slots: 3, execution: 140_000, ..Work::TRANSACTION };
 /// A market's first reject, through a voucher.
 const LEASE_CALL: Work = Work { data_bytes: 500, new_slots: 4, execution: 140_000, ..Work::TRANSACTION };
 /// Both leases of a resale, through a voucher.
@@ -28,17 +20,9 @@ const SETTLEMENT: Work = Work { data_bytes: 3_500, new_slots: 10, execution: 200
 /// A transfer to a new address.
 pub(super) const GIFT: Work = Work { new_accounts: 1, execution: 20_000, ..Work::TRANSACTION };
 
-/// What a relayer's fee is quoted for, and what it lets the order do at most. No owner has a part in that.
-pub(crate) const fn work_of_relay(direction: Direction) -> Work {
-    match direction {
-        Direction::Deposit => DEPOSIT,
-        Direction::Withdrawal => WITHDRAWAL,
-    }
-}
-
 pub(super) fn kind_of(call: &Call) -> (Purpose, Work) {
     match call {
-        Call::Payment(PaymentCall::Relay(signed)) => (Purpose::Relay, work_of_relay(signed.direction())),
+        Call::Payment(PaymentCall::Relay(signed)) => (Purpose::Relay, Work::of_relay(signed.direction())),
         Call::Settle { .. } | Call::SettleAll { .. } => (Purpose::Settlement, SETTLEMENT),
         Call::Sponsored { inner, .. } => kind_of(inner),
         _ => (Purpose::Lease, LEASE_CALL),
@@ -121,8 +105,8 @@ mod tests {
     #[test]
     fn the_dearest_honest_calls_fit_their_gas_under_each_fork() {
         for (work, under_prague, under_amsterdam) in [
-            (DEPOSIT, 250_750, 663_665),
-            (WITHDRAWAL, 147_318, 440_959),
+            (Work::DEPOSIT, 250_750, 663_665),
+            (Work::WITHDRAWAL, 147_318, 440_959),
             (LEASE_CALL, 150_381, 431_507),
             (SETTLEMENT, 264_443 + 130_431, 722_318 + 402_791),
         ] {

@@ -12,7 +12,6 @@ use std::time::Duration;
 use alloy_primitives::{Address, Bytes, TxKind};
 use tokio::time::timeout;
 
-pub(crate) use self::demands::work_of_relay;
 pub use self::rules::{
     Denial, Loss, Losses, MAX_LOSSES_TO_KNOWN, MAX_LOSSES_TO_STRANGERS, Purpose, Requester,
 };
