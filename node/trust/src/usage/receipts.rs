@@ -140,10 +140,8 @@ impl Receipts {
         let (store, record) = (&self.core.store, &signed.record);
         let domain = self.core.chain.domain();
         let purchase = store.find::<Purchase>(lease.id.as_slice())?;
-        let agreed = purchase
-            .as_ref()
-            .and_then(|purchase| purchase.accept.as_ref())
-            .map(|accept| accept.named_signer());
+        let accept = purchase.as_ref().and_then(|purchase| purchase.accept.as_ref());
+        let agreed = accept.map(|accept| accept.named_signer());
         match signed.signer(&domain) {
             Ok(signer) if signer == lease.view.provider || Some(signer) == agreed => {}
             _ => {
@@ -176,6 +174,10 @@ impl Receipts {
             return malformed(
                 "there are more records than the time of the lease explains: one in five minutes is enough",
             );
+        }
+        // A dispute is final, and this node's chain time lags if it was suspended or the provider saw a block first.
+        if record.until > self.core.now().saturating_add(CLOCKS) {
+            self.core.chain.head().await?;
         }
         let sight = self.sight_of(lease, purchase.as_ref(), record, &mut log);
         let dispute = sight.dispute(record, before.as_ref()).map(|why| clean_text(&why)).unwrap_or_default();
