@@ -119,7 +119,7 @@ impl Routes {
         Ok(())
     }
 
-    /// Answers when a function of the node `buyer` has had a request, or after [`LONG_POLL`].
+    /// Answers when a function of the node `buyer` has had a request, or after `LONG_POLL`.
     pub async fn await_request(&self, buyer: B256, label: &str) -> Result<Reply, Reply> {
         let balancer = self.served(&host_label(buyer, label))?.balancer;
         let _ = tokio::time::timeout(LONG_POLL, balancer.until_request()).await;
