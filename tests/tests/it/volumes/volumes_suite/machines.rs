@@ -147,10 +147,11 @@ async fn a_small_change_of_a_large_volume_sends_little() {
          sublet rent -y --name one --image docker --memory 1G --disk 4G -v data:/data &&
          sublet exec one -- dd if=/dev/urandom of=/data/file bs=1M count=1024 iflag=fullblock",
     );
-    let cut = market.try_shell(&format!(
-        "sublet volume backup data & until [ -d backups/data/data ]; do sleep 1; done; pkill -P {} -f ExitOnForwardFailure; wait $!",
-        market.buyer.pid()
-    ));
+    // Ends the guest's side of the node's ssh connection.
+    let cut = market.try_shell(
+        "sublet volume backup data & until [ -d backups/data/data ]; do sleep 1; done
+         sublet exec one -- pkill -KILL -f '^sshd[-a-z]*: [a-z]+@'; wait $!",
+    );
     assert!(cut.stderr.contains("the transfer was cut off"), "{}", cut.stderr);
     assert_eq!(newest(&market.json("volume backup data"))["bytes"], 1 << 30);
     passed("a transfer that is cut off is named, and the next one succeeds");
