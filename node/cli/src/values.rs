@@ -15,7 +15,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use sublet_base::{login_keys, phase::OnFailure, text_file};
 use sublet_market::{
-    Given, Resources, Token, TraitError, Traits,
+    Resources, Token, TraitError, Traits, ValueBounds,
     amount::{format_mib, parse_amount, parse_mib},
     bounds,
     limits::SSH_PORT,
@@ -199,16 +199,16 @@ pub(crate) fn lifetime(text: &str) -> anyhow::Result<Duration> {
 }
 
 /// A duration in seconds (`90s`, `2h`) that lies within bounds; the error names them.
-fn duration_within(text: &str, given: Given) -> anyhow::Result<u32> {
-    within(duration(text)?, given)
+fn duration_within(text: &str, allowed: ValueBounds) -> anyhow::Result<u32> {
+    within(duration(text)?, allowed)
 }
 
-fn count_within(text: &str, given: Given) -> anyhow::Result<u32> {
-    within(text.parse().ok().context("it is not a whole number of 32 bits; for example 1")?, given)
+fn count_within(text: &str, allowed: ValueBounds) -> anyhow::Result<u32> {
+    within(text.parse().ok().context("it is not a whole number of 32 bits; for example 1")?, allowed)
 }
 
-fn within(value: u32, given: Given) -> anyhow::Result<u32> {
-    Ok(given.check(value).map(|()| value)?)
+fn within(value: u32, allowed: ValueBounds) -> anyhow::Result<u32> {
+    Ok(allowed.check(value).map(|()| value)?)
 }
 
 /// Where to listen: `/ip4/0.0.0.0/tcp/4001`.

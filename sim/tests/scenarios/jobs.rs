@@ -389,3 +389,30 @@ fn a_close_that_is_reverted_after_the_job_has_ended_counts_with_its_later_cost()
         Ok(())
     });
 }
+
+#[test]
+fn a_job_backs_off_while_its_only_machine_is_lost_again_and_again_but_not_after_a_retry() {
+    scenario(async |world| {
+        let (mut providers, buyer) = market(world, 3, None).await?;
+        buyer.start_job("work", &[(10, 0); 12], 3_000, json!({ "machines": 1 })).await?;
+        for _ in 0..2 {
+            let before = runs(world);
+            world.until("a result", 50, || runs(world) >= before + 2).await?;
+            let lease = answering(world)[0].order.lease;
+            let at = providers.iter().position(|it| it.node.address == world.lease(lease).provider);
+            world.sabotage(lease);
+            providers.remove(at.unwrap()).node.post(&format!("leases/{lease}/close"), Value::Null).await?;
+        }
+        sleep(25).await;
+        let JobInfo { problem, leases, .. } = job(&buyer).await;
+        assert!(
+            problem.as_ref().is_some_and(|it| it.contains("2 machines in a row have failed")),
+            "{problem:?}"
+        );
+        assert_eq!((leases, status(&buyer.node).await.contains(&"job_waiting".to_owned())), (0, true));
+        buyer.retry_job("work", 3_000, Value::Null).await?;
+        world.until("a machine", 25, || !answering(world).is_empty()).await?;
+        assert_eq!(buyer.wait_for_job("work", 300).await?.state, JobState::Done);
+        Ok(())
+    });
+}

@@ -260,6 +260,27 @@ fn a_tokens_pool_avoids_providers_backs_off_and_learns_of_a_notice() {
 }
 
 #[test]
+fn each_pool_of_a_token_has_at_most_32_standing_bids() {
+    scenario(async |world| {
+        let owner = world.buyer("kim", "").await?;
+        sleep(5).await;
+        let agent = Agent::new(&owner, "agent", 3_000).await?;
+        let in_pool =
+            |name| json!({ "max_rate": (RATE / 100).to_string(), "labels": { "sublet/pool": name } });
+        let first = agent.rent(in_pool("workers")).await?;
+        for _ in 1..32 {
+            agent.rent(in_pool("workers")).await?;
+        }
+        let refusal = agent.rent(in_pool("workers")).await.unwrap_err().to_string();
+        assert!(refusal.contains("32"), "{refusal}");
+        agent.rent(in_pool("others")).await?;
+        agent.call("DELETE", &format!("bids/{first}"), Value::Null).await?;
+        sleep(10).await;
+        agent.rent(in_pool("workers")).await.map(drop)
+    });
+}
+
+#[test]
 fn a_token_pays_the_list_price_for_the_reserved_time_that_it_uses() {
     scenario(async |world| {
         let provider = world.provider("ada", "").await?;

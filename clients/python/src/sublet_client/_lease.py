@@ -44,17 +44,15 @@ class Lease:
             raise SubletError(f"no machine: {reason}: see `sublet bid show {self.id}`", "refused")
         return bid["access"] if bid["phase"] == "leased" and not bid.get("waits_for") else None
 
-    def seconds_left(self) -> int | None:
-        """Returns the prepaid time, or None unless the lease is running."""
-        if self._show()["phase"] != "leased":
-            return None
+    def outlook(self) -> tuple[bool, int | None]:
+        """Returns whether the provider has given notice, and the prepaid seconds if the lease is running."""
+        bid = self._show()
+        return bool(bid.get("must_leave")), self._seconds_left() if bid["phase"] == "leased" else None
+
+    def _seconds_left(self) -> int | None:
         lease = self._connection.call("GET", f"/v1/leases/{self.id}")
         now = self._connection.call("GET", "/v1/status")["chain_time"]
         return lease["funded_until"] - now if lease["state"] == "active" else None
-
-    def must_leave(self) -> bool:
-        """Returns whether the provider has given notice that the machine will stop."""
-        return bool(self._show().get("must_leave"))
 
     def extend(self, seconds: int) -> None:
         self._connection.call("POST", f"/v1/leases/{self.id}/top-up", json={"seconds": seconds})

@@ -11,7 +11,7 @@ use sublet_market::text::clean;
 use sublet_store::{Job, JobMachine};
 
 use super::{
-    leases::{Lease, is_accepted},
+    leases::{Lease, has_notice, is_accepted},
     scheduler::Scheduler,
     sizing::Candidate,
     worker::Worker,
@@ -73,7 +73,7 @@ pub(super) fn exit_of(scheduler: &Scheduler, lease: &Lease, time: u64, job: &Job
             Exit::Failed(failure("it does not answer"))
         }
         // Its provider earns the notice of each close.
-        _ if is_idle && lease.record.has_notice => {
+        _ if is_idle && has_notice(lease) => {
             Exit::Failed("its provider has asked for it to leave".to_owned())
         }
         _ if is_idle => Exit::Unneeded,
@@ -163,8 +163,11 @@ impl Setbacks {
                     scheduler.tally.blame(provider);
                 }
                 // A notice is no failure. It still counts as a false start, so that notices cannot use up the budget.
-                let has_notice = member.record.has_notice || member.purchase.notice_ends.is_some();
-                avoid::record(&mut self.failed, (!has_notice).then_some((provider, Fault::Failed)), time);
+                avoid::record(
+                    &mut self.failed,
+                    (!has_notice(member)).then_some((provider, Fault::Failed)),
+                    time,
+                );
                 self.false_starts
                     .extend(worker.filter(|it| !it.has_delivered && !it.is_inherited).map(|_| provider));
                 (format!("a machine has failed: {why}"), AVOID_FAILED)
@@ -183,5 +186,34 @@ impl Setbacks {
         let tried: BTreeSet<_> = self.false_starts.iter().collect();
         self.false_starts.len() >= MAX_FALSE_STARTS
             && (tried.len() >= MAX_FALSE_STARTS || offers.iter().all(|it| tried.contains(&it.provider)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_base::phase::BuyerPhase;
+    use sublet_core::{ledger::Cost, samples::purchase};
+    use sublet_store::{JobLimits, JobProgress, Purchase};
+
+    use super::{super::tally::Tally, *};
+
+    #[test]
+    fn a_provider_that_gave_notice_rests_but_is_not_asked_last() {
+        for (has_notice, notice_ends, reluctance) in [(false, None, 1), (true, None, 0), (false, Some(9), 0)]
+        {
+            let lease = Lease {
+                record: JobMachine { has_notice, ..JobMachine::default() },
+                purchase: Purchase { notice_ends, ..purchase(BuyerPhase::Leased) },
+                lease: None,
+                state: State::Leaving,
+                has_run_out: false,
+                cost: Cost::default(),
+            };
+            let tally = Tally::new(JobLimits::default(), JobProgress::default(), Vec::new());
+            let mut setbacks = Setbacks::default();
+            setbacks.remove(&mut Scheduler::new(tally, 0), &lease, Exit::Failed("it is gone".into()), 0);
+            assert!(setbacks.is_resting(Address::ZERO, AVOID_FAILED - 1));
+            assert_eq!(setbacks.reluctance_of(Address::ZERO, AVOID_FAILED), reluctance);
+        }
     }
 }

@@ -15,6 +15,11 @@ pub(super) fn is_accepted(lease: &Lease) -> bool {
     lease.is_open() && lease.purchase.phase == BuyerPhase::Accepted
 }
 
+/// Whether its provider has said that its machine will stop.
+pub(super) fn has_notice(lease: &Lease) -> bool {
+    lease.record.has_notice || lease.purchase.notice_ends.is_some()
+}
+
 /// The leases whose cost is not in the job's record yet, and the records of bids that were never stored.
 pub(super) fn of_job(core: &Core, job: u64) -> Result<(Vec<Lease>, Vec<JobMachine>), EngineError> {
     let mut leases = Vec::new();

@@ -5,15 +5,16 @@ use std::{collections::BTreeMap, sync::Arc};
 use alloy_primitives::{Address, B256};
 use sublet_buyer::Buyer;
 use sublet_core::EngineError;
-use sublet_fleet::{Fleet, State, Step};
+use sublet_fleet::{Fleet, State, Step, back_off};
 use sublet_market::amount::format_about;
-use sublet_store::{JobMachine, MachineCost};
+use sublet_store::{JobMachine, MachineCost, Purchase};
 use tokio_util::sync::DropGuard;
 
 use super::{
     exits::{Setbacks, exit_of},
-    leases::{self, Lease, is_accepted, miscounted},
+    leases::{self, Lease, has_notice, is_accepted, miscounted},
     loaded::Loaded,
+    order::LABEL,
     renter::{Need, Renter},
     scheduler::Scheduler,
     session,
@@ -31,6 +32,8 @@ pub(super) struct Pool {
     loaded: Arc<Loaded>,
     sessions: BTreeMap<B256, DropGuard>,
     setbacks: Setbacks,
+    /// Chain time. A retry makes a new pool, which earlier failures do not delay.
+    began_at: u64,
 }
 
 fn worker_of(lease: B256, provider: Address, slots: u32) -> Worker {
@@ -39,7 +42,8 @@ fn worker_of(lease: B256, provider: Address, slots: u32) -> Worker {
 
 impl Pool {
     pub(super) fn new(buyer: Arc<Buyer>, loaded: Arc<Loaded>) -> Self {
-        Self { buyer, loaded, sessions: BTreeMap::new(), setbacks: Setbacks::default() }
+        let began_at = buyer.core().now();
+        Self { buyer, loaded, sessions: BTreeMap::new(), setbacks: Setbacks::default(), began_at }
     }
 
     /// Returns whether the job still runs or has a lease.
@@ -148,6 +152,17 @@ impl Pool {
         });
     }
 
+    /// Fails while the fleet's back-off delays the first machine. A job that has one grows at once.
+    fn check_back_off(&self) -> Result<(), EngineError> {
+        let name = &self.loaded.job.name;
+        let is_own =
+            |it: &Purchase| it.settled_at >= self.began_at && it.policy.labels.get(LABEL) == Some(name);
+        if self.loaded.with(|scheduler| scheduler.workers().is_empty()) {
+            back_off::check_leases(self.buyer.core(), is_own)?;
+        }
+        Ok(())
+    }
+
     /// Bids for the machines that are missing. Returns why a job without any gets none.
     async fn grow(
         &mut self,
@@ -174,6 +189,7 @@ impl Pool {
                 offer.is_deferred = true;
                 continue;
             }
+            self.check_back_off()?;
             let need = Need { offer: *offer, task_seconds, is_only: has_no_lease };
             let Some(lease) = Fleet::new(&self.buyer, renter).rent(need).await? else {
                 // Until the last lease has ended, its refund may pay for another.
@@ -235,7 +251,7 @@ fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, o
             let is_short =
                 worker.has_worked && !renter.reserve(lease, needed(worker)..next_at + mean / 1_000);
             worker.is_outdone |= outdone == Some(worker.lease);
-            worker.is_draining = lease.record.has_notice || is_short || worker.is_outdone;
+            worker.is_draining = has_notice(lease) || is_short || worker.is_outdone;
         }
     }
 }

@@ -78,9 +78,7 @@ impl JobViews<'_> {
             })
         });
         let (ready, running, millis) = live.unwrap_or_default();
-        let noticed = leases
-            .iter()
-            .filter(|it| it.is_open() && (it.record.has_notice || it.purchase.notice_ends.is_some()));
+        let noticed = leases.iter().filter(|it| it.is_open() && leases::has_notice(it));
         Ok(JobStatus {
             notices: noticed.map(|it| (it.record.lease, it.purchase.notice_ends)).collect(),
             changes: Vec::new(),

@@ -77,9 +77,9 @@ async def _renew(lease: Lease, seconds: int, on_notice: Callable[[], None]) -> N
     while True:
         await asyncio.sleep(CHECK_SECONDS)
         try:
-            if await in_thread(lease.must_leave):
+            must_leave, left = await in_thread(lease.outlook)
+            if must_leave:
                 on_notice()
-            left = await in_thread(lease.seconds_left)
             if left is not None and left <= seconds:
                 await in_thread(lease.extend, seconds)
             last_code = None
