@@ -191,7 +191,11 @@ pub trait Claim: Debug + Send + Sync {
 #[async_trait]
 pub trait Handovers: Send + Sync {
     /// Called in every pass, with the open purchases and their leases.
-    fn tend(&self, buyer: &Arc<Buyer>, open: &[(Purchase, Option<ChainLease>)]) -> Result<(), EngineError>;
+    fn reconcile(
+        &self,
+        buyer: &Arc<Buyer>,
+        open: &[(Purchase, Option<ChainLease>)],
+    ) -> Result<(), EngineError>;
 
     /// Whether the machine may be on its way to another provider, or back.
     fn is_moving(&self, buyer: &Buyer, lease: B256) -> Result<bool, EngineError>;

@@ -240,7 +240,7 @@ impl Buyer {
         self.funding.warn_of_ends(&open);
         self.warn_of_machines();
         self.probes.probe_the_silent(&self.core, &self.polls);
-        if let Err(error) = self.handovers.tend(self, &open) {
+        if let Err(error) = self.handovers.reconcile(self, &open) {
             tracing::warn!(%error, "cannot close the lease of a machine that was replaced; trying again");
         }
         let chain_age = self.core.chain.newest().age();

@@ -177,7 +177,8 @@ impl Machines {
 
     /// Whether it is time to look: a machine that was started again may have another port.
     pub(super) fn is_due(&self, id: B256) -> bool {
-        let (machines, now) = (self.seen.lock(), Instant::now());
+        let machines = self.seen.lock();
+        let now = Instant::now();
         let Some(machine) = machines.get(&id) else { return true };
         machine.looked.is_none_or(|at| now - at >= machine.pause(self.give_up_after, now))
     }
@@ -219,7 +220,8 @@ impl Machines {
     /// Whether and how the lease is to end. While the chain is out of reach too, it is this node's own network:
     /// `chain_age` is the age of the newest block.
     pub(super) fn verdict(&self, purchase: &Purchase, chain_age: Duration) -> Option<Verdict> {
-        let (machines, now) = (self.seen.lock(), Instant::now());
+        let machines = self.seen.lock();
+        let now = Instant::now();
         let ill = machines.get(&purchase.id)?.ill.as_ref()?;
         if let Trouble::Disproved(why) = &ill.trouble {
             return Some(Verdict { ending: Ending::Reject, why: why.clone() });
@@ -253,7 +255,8 @@ impl Machines {
 
     /// What the owner of a lease should know of its machine now, and can do.
     pub(super) fn warning(&self, id: B256) -> Option<String> {
-        let (machines, now) = (self.seen.lock(), Instant::now());
+        let machines = self.seen.lock();
+        let now = Instant::now();
         let ill = machines.get(&id)?.ill.as_ref()?;
         let seconds = (now - ill.since).as_secs();
         if ill.is_expected {
@@ -278,8 +281,10 @@ impl Machines {
 
     /// Machines that are not well, and the leases of those that the log should name now.
     pub(super) fn count_ill(&self) -> (usize, Vec<B256>) {
-        let (mut machines, now) = (self.seen.lock(), Instant::now());
-        let (mut count, mut news) = (0, Vec::new());
+        let mut machines = self.seen.lock();
+        let now = Instant::now();
+        let mut count = 0;
+        let mut news = Vec::new();
         for (id, machine) in machines.iter_mut() {
             let Some(ill) = &mut machine.ill else { continue };
             count += 1;

@@ -184,7 +184,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Unit<S> {
 
     /// Has work done, and does it here. Gives what both took.
     async fn work(&mut self, mib: u32, lanes: u32) -> Result<(Duration, Duration), EngineError> {
-        let (secret, kib) = (B256::from(random::<32>()?).to_string(), mib.saturating_mul(1024));
+        let secret = B256::from(random::<32>()?).to_string();
+        let kib = mib.saturating_mul(1024);
         let begun = Instant::now();
         let answer = self.ask(&format!("work {secret} {kib} {lanes}"), ANSWERS_WITHIN).await?;
         let took = begun.elapsed();

@@ -117,7 +117,7 @@ pub use replace::{deploy_released, replace_faulty};
 pub use reservation_call::ReservationCall;
 pub use rpc::Head;
 pub use sender::{Fees, Flight, GasOracle, Journal, Relayed, SendOptions};
-pub use signed::{read_end, read_errand};
+pub use signed::{read_end, read_relayed};
 pub use time::SeenHead;
 pub use transport::RpcTransport;
 pub use trust_call::{EpochBlock, SlotFinding, TrustCall};

@@ -32,7 +32,7 @@ impl From<LeaseEnd> for Call {
 
 /// What a buyer may have its provider send: the call, as long as it ends a lease or pays for more of it.
 #[must_use]
-pub fn read_errand(data: &[u8]) -> Option<Call> {
+pub fn read_relayed(data: &[u8]) -> Option<Call> {
     if let Ok(close) = Market::closeCall::abi_decode(data) {
         return Some(Call::Close { id: close.id });
     }
@@ -60,13 +60,13 @@ mod tests {
     fn only_a_close_or_a_top_up_is_sent_for_others() {
         let id = B256::repeat_byte(7);
         let close = Market::closeCall { id }.abi_encode();
-        assert!(matches!(read_errand(&close), Some(Call::Close { id: read }) if read == id));
+        assert!(matches!(read_relayed(&close), Some(Call::Close { id: read }) if read == id));
         let top_up = Market::topUpCall { id, secs: 600 }.abi_encode();
-        assert!(matches!(read_errand(&top_up), Some(Call::TopUp { id: read, secs: 600 }) if read == id));
+        assert!(matches!(read_relayed(&top_up), Some(Call::TopUp { id: read, secs: 600 }) if read == id));
         for other in
             [Market::rejectCall { id }.abi_encode(), Market::bumpEpochCall {}.abi_encode(), Vec::new()]
         {
-            assert!(read_errand(&other).is_none());
+            assert!(read_relayed(&other).is_none());
         }
     }
 }

@@ -38,7 +38,8 @@ pub fn admit_at_once(
     digest: B256,
     signer: Address,
 ) -> ControlFlow<Result<(), NotAdmitted>, OrderMessage> {
-    let (maker, now) = (message.maker(), core.now());
+    let maker = message.maker();
+    let now = core.now();
     let mut book = core.book.lock();
     let sure = |account: &Maker| signer == maker || account.free == 0 || book.is_operator(maker, signer);
     if !book.maker(&maker).is_some_and(sure) {

@@ -350,7 +350,8 @@ async fn note_lease_event(core: &Core, id: B256, logged: &LoggedEvent) -> Result
     let (view, height) = credible_lease(core, id).await?;
     if known.is_none() {
         let changed_at = Some(height);
-        let (view, events) = (view.clone(), Vec::new());
+        let view = view.clone();
+        let events = Vec::new();
         core.store.put(&ChainLease { id, view, changed_at, events, end: None })?;
     }
     let mut is_new = false;

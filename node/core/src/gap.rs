@@ -44,7 +44,8 @@ pub(crate) async fn bridge(core: &Core, from: u64, to: u64) -> Result<(), Engine
 /// The gap has ended at the chain time `until`.
 async fn read_state(core: &Core, id: B256, until: u64) -> Result<(), EngineError> {
     let seen = core.chain.undisputed_lease(id).await?;
-    let (view, us) = (seen.view, core.account.maker());
+    let view = seen.view;
+    let us = core.account.maker();
     // An ended lease is funded until its end, which a notice may have put off. A later end has its event.
     let at = u64::from(view.funded_until);
     let is_in_gap = |reason: &EndReason| {

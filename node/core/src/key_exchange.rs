@@ -119,13 +119,16 @@ pub async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io:
     stream.flush().await?;
     let reply = read_message(stream, KEX_ECDH_REPLY).await?;
     let mut rest = reply.get(1..).unwrap_or_default();
-    let (host_key, their_public, signed) = (take(&mut rest)?, take(&mut rest)?, take(&mut rest)?);
+    let host_key = take(&mut rest)?;
+    let their_public = take(&mut rest)?;
+    let signed = take(&mut rest)?;
     let peer = agreement::UnparsedPublicKey::new(&X25519, their_public);
     let shared = agree_ephemeral(secret, &peer, mpint).map_err(|_| invalid("its public key is none"))?;
     let parts = [VERSION.as_bytes(), &version, &abilities, &theirs, host_key, public.as_ref(), their_public];
     let said = [parts.map(string).concat(), string(&shared)].concat();
     let hash = digest(&SHA256, &said);
-    let (mut key, mut signature) = (host_key, signed);
+    let mut key = host_key;
+    let mut signature = signed;
     if take(&mut key)? != HOST_KEY || take(&mut signature)? != HOST_KEY {
         return Err(invalid("its host key is of another kind"));
     }

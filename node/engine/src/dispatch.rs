@@ -53,7 +53,8 @@ async fn take_in(
     mut inbound: mpsc::Receiver<Inbound>,
     stop: CancellationToken,
 ) {
-    let (lanes, provider) = (Lanes::default(), &services.provider);
+    let lanes = Lanes::default();
+    let provider = &services.provider;
     loop {
         match stop.run_until_cancelled(inbound.recv()).await.flatten() {
             None => return,
@@ -66,7 +67,8 @@ async fn take_in(
                 match admit::admit_at_once(&core, message, digest, signer) {
                     ControlFlow::Break(admitted) => tell(&core, kind, admitted, verdict),
                     ControlFlow::Continue(message) => {
-                        let (core, peer) = (Arc::clone(&core), key_of(&from));
+                        let core = Arc::clone(&core);
+                        let peer = key_of(&from);
                         lanes.orders.spawn(peer, &stop, async move {
                             let admitted = admit::admit_checked(&core, peer, message, digest, signer).await;
                             tell(&core, kind, admitted, verdict);
@@ -75,19 +77,22 @@ async fn take_in(
                 }
             }
             Some(Inbound::Attestation(attestation)) => {
-                let (uptime, peer) = (Arc::clone(&services.uptime), key_of(&attestation.from));
+                let uptime = Arc::clone(&services.uptime);
+                let peer = key_of(&attestation.from);
                 let judge = async move { uptime.attestations.judge(*attestation).await };
                 lanes.attestations.spawn(peer, &stop, judge);
             }
             Some(Inbound::Sale(sale)) => {
-                let (board, peer) = (Arc::clone(&services.reserved.board), key_of(&sale.from));
+                let board = Arc::clone(&services.reserved.board);
+                let peer = key_of(&sale.from);
                 // The network may have given up on the verdict.
                 lanes.sales.spawn(peer, &stop, async move {
                     _ = sale.verdict.send(board.judge(peer, &sale.data).await)
                 });
             }
             Some(Inbound::Trade(trade)) => {
-                let (core, services) = (Arc::clone(&core), Arc::clone(&services));
+                let core = Arc::clone(&core);
+                let services = Arc::clone(&services);
                 let lane = lanes.of(&trade.request);
                 lane.spawn(trade.node, &stop, async move {
                     answer(&core, &services, trade).await;
@@ -104,7 +109,8 @@ async fn take_in(
                 take_request(&lanes, Arc::clone(&services), *migration, &stop)
             }
             Some(Inbound::Synced(batch)) => {
-                let (core, peer) = (Arc::clone(&core), key_of(&batch.from));
+                let core = Arc::clone(&core);
+                let peer = key_of(&batch.from);
                 lanes.synced.spawn(peer, &stop, async move { take_batch(&core, peer, *batch).await });
             }
             // What was signed while nobody listened can go out now.
@@ -119,8 +125,12 @@ async fn take_in(
 /// Takes in a stream that begins with a request about a migration, or with an inquiry.
 fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
     let InboundTunnel { node, mut stream } = inbound;
-    let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
-    let (polls, relays, holders) = (lanes.polls.clone(), lanes.relays.clone(), lanes.holders.clone());
+    let moving = lanes.moves.clone();
+    let routing = lanes.routes.clone();
+    let going = stop.clone();
+    let polls = lanes.polls.clone();
+    let relays = lanes.relays.clone();
+    let holders = lanes.holders.clone();
     let attesting = lanes.attesting.clone();
     // Who opens a stream and says nothing takes no place from those whose machines move.
     lanes.begun.spawn(node, stop, async move {

@@ -111,7 +111,8 @@ impl Services {
         ingress: Option<RouteSettings>,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let (workers, credentials) = (Arc::<Workers>::default(), Arc::new(credentials));
+        let workers = Arc::<Workers>::default();
+        let credentials = Arc::new(credentials);
         let listener = Arc::clone(&workers);
         let uptime =
             Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
@@ -136,7 +137,8 @@ impl Services {
             reserved.hook(),
             nets.clone(),
         ];
-        let (manager, shared) = (Box::new(DeployedMachines(core.store.clone())), Arc::clone(core));
+        let manager = Box::new(DeployedMachines(core.store.clone()));
+        let shared = Arc::clone(core);
         let buyer = Buyer::new(shared, home.clone(), buying, hooks, manager, Box::new(Tenant), stop.clone());
         let host = Host::default();
         let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());

@@ -92,7 +92,8 @@ impl Sponsors {
     /// # Errors
     /// The terms are out of bounds, the wallet has less, or the chain refuses.
     pub async fn create(&self, terms: VoucherTerms, amount: u128) -> Result<VoucherState, EngineError> {
-        let (account, holder) = (&self.core.account, terms.holder);
+        let account = &self.core.account;
+        let holder = terms.holder;
         account.require_own_key("voucher create")?;
         account.require_payable(amount, "give")?;
         // A client's clock and the chain's differ by some seconds.
@@ -188,7 +189,8 @@ impl Sponsors {
 
     /// Frees the prepayment of an ended voucher's leases that never started, which is locked if holder and provider have gone.
     async fn abort_overdue(&self, voucher: &VoucherState, now: u64) -> Result<(), EngineError> {
-        let (core, key) = (&self.core, format!("{HAS_NO_UNSTARTED}/{}", voucher.account));
+        let core = &self.core;
+        let key = format!("{HAS_NO_UNSTARTED}/{}", voucher.account);
         if core.store.meta(&key)?.unwrap_or(false) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! Relays the transactions of buyers that have no gas.
 
 use alloy_primitives::B256;
-use sublet_chain::{Call, Requester, read_errand};
+use sublet_chain::{Call, Requester, read_relayed};
 use sublet_core::{
     Core, follower,
     relay::{BLOCK_LIMIT, is_worth_sending, top_up_rule},
@@ -23,7 +23,7 @@ pub(super) async fn send_for(
         return Err(not_yours());
     }
     let view = core.chain.lease(lease).await.map_err(|e| busy(&e))?;
-    let relayed = read_errand(&signed.call.data).filter(|call| match *call {
+    let relayed = read_relayed(&signed.call.data).filter(|call| match *call {
         Call::Close { id } => id == lease,
         Call::TopUp { id, secs } => id == lease && is_worth_sending(&view, secs, core.now()),
         _ => false,

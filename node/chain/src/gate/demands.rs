@@ -10,7 +10,7 @@ use crate::{
     error::ChainError,
     gas::Work,
     payment_call::PaymentCall,
-    signed::{read_end, read_errand},
+    signed::{read_end, read_relayed},
 };
 
 /// A market's first reject, through a voucher.
@@ -74,7 +74,7 @@ pub(super) async fn expiry(chain: &Chain, call: &Call) -> Result<u64, ChainError
 fn unwrapped(call: &Call) -> (u64, Option<Call>) {
     match call {
         Call::For { call } => {
-            (call.call.valid_until, read_errand(&call.call.data).or_else(|| read_end(&call.call.data)))
+            (call.call.valid_until, read_relayed(&call.call.data).or_else(|| read_end(&call.call.data)))
         }
         Call::Sponsored { call, inner, .. } => (call.call.valid_until, Some(Call::clone(inner))),
         Call::Payment(PaymentCall::Relay(signed)) => match signed.proof {

@@ -117,7 +117,8 @@ fn parse(said: &str) -> Option<(u64, u64, u64)> {
 /// A line of /proc/partitions: numbers of the device, KiB, name. Those in memory, on loops and mapped from others do not count.
 fn disk(line: &str) -> Option<(&str, u64)> {
     let mut fields = line.split_ascii_whitespace().skip(2);
-    let (size, name) = (fields.next()?.parse().ok()?, fields.next()?);
+    let size = fields.next()?.parse().ok()?;
+    let name = fields.next()?;
     let real = !["ram", "zram", "loop", "sr", "fd", "dm-"].iter().any(|other| name.starts_with(other));
     real.then_some((name, size))
 }

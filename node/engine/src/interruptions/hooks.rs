@@ -57,11 +57,13 @@ impl BuyerHook for InterruptionHook {
     }
 
     async fn before_ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Option<Answer>, EngineError> {
-        let (core, offer) = (&self.0, &quote.offer.order);
+        let core = &self.0;
+        let offer = &quote.offer.order;
         let Some(notice) = notice_of(&offer.traits).filter(|_| purchase.policy.interruptible) else {
             return Ok(None);
         };
-        let (lease, signer) = (purchase.id, core.account.key());
+        let lease = purchase.id;
+        let signer = core.account.key();
         let consent = Consent { lease, signer, provider: offer.provider, max_rate: quote.rate, notice };
         let signature = core.account.sign_digest(core.chain.payments().consent_digest(&consent)?).await?;
         let inquiry = Inquiry::Consent(SignedConsent { consent, signature });

@@ -94,7 +94,8 @@ impl Reconciler for Notices<'_> {
 }
 
 async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
-    let (core, mut watched) = (services.buyer.core(), Vec::new());
+    let core = services.buyer.core();
+    let mut watched = Vec::new();
     for purchase in core.store.all_where(|one: &Purchase| one.policy.interruptible && one.ending.is_none())? {
         let lease = core.store.get::<ChainLease>(purchase.id.as_slice())?;
         let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
@@ -134,7 +135,8 @@ async fn prepare(
     services: &Services,
     Noticed { purchase, provider_node, end }: &Noticed,
 ) -> Result<(), EngineError> {
-    let (buyer, id) = (&services.buyer, purchase.id);
+    let buyer = &services.buyer;
+    let id = purchase.id;
     let left = format_duration(end.saturating_sub(buyer.core().now()));
     tracing::warn!(lease = %id, "its provider takes the machine back in {left}");
     buyer.notices.pass_on_notice(id);

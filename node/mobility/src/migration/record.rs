@@ -195,7 +195,9 @@ impl Records<'_> {
         let Some(signatures) = self.signatures(order, migration).await? else { return Ok(()) };
         match self.core.account.execute(Call::RecordMove { migration, signatures }).await {
             Ok(report) => {
-                let (machine, tx, gas) = (migration.machine, report.hash, report.gas_used);
+                let machine = migration.machine;
+                let tx = report.hash;
+                let gas = report.gas_used;
                 tracing::info!(lease = %order.to, %machine, %tx, gas, "it is on record where the machine runs");
             }
             // It is there already, sent before a crash, or contradicts another one: that does not change.

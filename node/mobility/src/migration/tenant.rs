@@ -15,9 +15,13 @@ pub struct Tenant;
 
 #[async_trait]
 impl Handovers for Tenant {
-    fn tend(&self, buyer: &Arc<Buyer>, open: &[(Purchase, Option<ChainLease>)]) -> Result<(), EngineError> {
+    fn reconcile(
+        &self,
+        buyer: &Arc<Buyer>,
+        open: &[(Purchase, Option<ChainLease>)],
+    ) -> Result<(), EngineError> {
         let tracker = Tracker::new(buyer);
-        tracker.tend_moves(buyer, open).and(tracker.close_replaced(open))
+        tracker.advance_migrations(buyer, open).and(tracker.close_replaced(open))
     }
 
     fn is_moving(&self, buyer: &Buyer, lease: B256) -> Result<bool, EngineError> {

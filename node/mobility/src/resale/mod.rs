@@ -98,8 +98,8 @@ fn is_of_the_machine(fact: &str) -> bool {
 fn sold_on(own: &OfferTerms, partner: &Offer, settings: &ResaleSettings) -> Option<OfferTerms> {
     let activate_within = partner.activate_within.checked_add(HEAD_START)?;
     let longest = partner.max_duration.checked_sub(activate_within.checked_add(SPARE)?)?;
-    let (min_duration, max_duration) =
-        (own.min_duration.max(partner.min_duration), own.max_duration.min(longest));
+    let min_duration = own.min_duration.max(partner.min_duration);
+    let max_duration = own.max_duration.min(longest);
     let facts = partner.traits.iter().filter(|fact| is_of_the_machine(fact)).chain([SUBLET]);
     let terms = OfferTerms {
         unit: own.unit,

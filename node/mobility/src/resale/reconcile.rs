@@ -42,7 +42,8 @@ impl Resale {
                 self.buyer.funding.grant(purchase.id, more, 0)?;
             }
             if !serves.recorded && self.core.chain.migrations().records_moves() {
-                let (engine, id) = (Arc::clone(self), purchase.id);
+                let engine = Arc::clone(self);
+                let id = purchase.id;
                 jobs.start(id, async move {
                     let recorded = engine.record_place(purchase, sold.view.rate, since).await;
                     job_end(

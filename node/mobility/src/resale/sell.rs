@@ -51,7 +51,8 @@ impl ServiceError for NothingLeased {
 
 /// The bid for the machine that is promised by `accept`.
 fn bid_for(request: &Request, accept: &Accept, settings: &ResaleSettings) -> Result<NewBid, Decline> {
-    let (offer, manifest) = (&request.offer.signed.order, &request.manifest);
+    let offer = &request.offer.signed.order;
+    let manifest = &request.manifest;
     // All that our offer says is true, but for images: one is enough.
     let facts = offer.traits.iter().filter(|fact| is_of_the_machine(fact) && !fact.starts_with("image"));
     let facts = facts.map(str::to_owned).chain([image_trait(&manifest.image)]);

@@ -40,7 +40,8 @@ impl Addresses {
 
     fn pass(self: &Arc<Self>, stop: &CancellationToken) -> Result<(), EngineError> {
         for address in self.all()? {
-            let (label, lease) = (address.route.label, address.route.lease);
+            let label = address.route.label;
+            let lease = address.route.lease;
             match self.current_lease(lease)? {
                 _ if address.ending => {}
                 Some(current) if current != lease => self.change(&label, |it| it.route.lease = current)?,
@@ -185,7 +186,9 @@ pub fn takes_routes(purchase: &Purchase) -> bool {
 
 /// A name, a domain and a machine's port each belong to one address.
 fn check_against(new: &PublicAddress, other: &PublicAddress) -> Result<(), AddressError> {
-    let (ours, its, name) = (&new.route, &other.route, other.route.label.clone());
+    let ours = &new.route;
+    let its = &other.route;
+    let name = other.route.label.clone();
     let what = match &other.workload {
         Some(workload) if ours.label == its.label && new.workload != other.workload => {
             return Err(AddressError::OfWorkload { name, workload: workload.clone() });

@@ -49,7 +49,8 @@ impl Addresses {
 
     /// Has an ingress serve the address, and records how that went. The caller has the address's turn.
     pub(super) async fn register(&self, address: &PublicAddress) -> Result<RouteStatus, EngineError> {
-        let (served, now) = (Box::pin(self.choose_and_ask(address)).await, self.core.now());
+        let served = Box::pin(self.choose_and_ask(address)).await;
+        let now = self.core.now();
         let mut new = address.clone();
         match &served {
             Ok(served) => (new.served, new.failure) = (Some(served.clone()), None),
@@ -62,7 +63,8 @@ impl Addresses {
             && address.via.is_none_or(|via| via == *before)
             && old.host != status.host
         {
-            let (name, lease) = (&address.route.label, address.route.lease);
+            let name = &address.route.label;
+            let lease = address.route.lease;
             let remedy = match &address.route.domain {
                 Some(domain) => format!("point the DNS record of {domain} to {}", status.host),
                 None => "update what points to the old address".to_owned(),

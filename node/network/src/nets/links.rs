@@ -71,7 +71,9 @@ impl Reconciler for Links {
             for member in members {
                 running.insert(member.lease, member.address);
                 self.of_lease.entry(member.lease).or_insert_with(|| {
-                    let (linker, net, names) = (linker.clone(), net.clone(), names.subscribe());
+                    let linker = linker.clone();
+                    let net = net.clone();
+                    let names = names.subscribe();
                     self.tasks.spawn(async move { linker.link(&net, &member, names).await })
                 });
             }

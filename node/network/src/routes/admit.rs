@@ -78,7 +78,8 @@ impl Routes {
 
     /// Removes a route of the node `buyer`, if it has one of that label.
     pub fn remove(&self, buyer: B256, label: &str) -> Result<Reply, Reply> {
-        let (name, _changing) = (host_label(buyer, label), self.changing.lock());
+        let name = host_label(buyer, label);
+        let _changing = self.changing.lock();
         if self.core.store.get::<HostedRoute>(name.as_bytes()).map_err(not_now)?.is_some() {
             self.core.store.remove::<HostedRoute>(name.as_bytes()).map_err(not_now)?;
             self.reload().map_err(not_now)?;
@@ -113,7 +114,8 @@ impl Routes {
 
     /// Only the buyer of a paid machine gets a route to it, and only to that machine's provider.
     pub(super) async fn check_remote(&self, buyer: B256, route: &Route, ticket: &str) -> Result<(), Reply> {
-        let (ticket, id) = (ticket.parse::<Ticket>().map_err(refused)?, route.lease);
+        let ticket = ticket.parse::<Ticket>().map_err(refused)?;
+        let id = route.lease;
         let view = self.core.chain.lease(id).await.map_err(not_now)?;
         if view.state != LeaseState::Active {
             return Err(Reply::NotNow("the ingress sees no running lease with this id".to_owned()));
@@ -138,7 +140,9 @@ impl Routes {
 
     /// Stores a route within the limits. Its domain is taken from any other route: the newest proof counts.
     fn put(&self, mut new: HostedRoute) -> Result<(), Reply> {
-        let (settings, store, mut changing) = (&self.settings, &self.core.store, self.changing.lock());
+        let settings = &self.settings;
+        let store = &self.core.store;
+        let mut changing = self.changing.lock();
         let all = store.all::<HostedRoute>().map_err(not_now)?;
         if let Some(function) = &mut new.function
             && let Some(known) = all.iter().find(|it| it.name == new.name).and_then(|it| it.function.clone())

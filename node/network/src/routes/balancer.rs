@@ -131,8 +131,8 @@ impl Balancer {
         let mut load = state.load.clone();
         (state.load.peak, state.load.rejected, state.heard_at) = (state.requests, 0, Instant::now());
         for slot in &state.slots {
-            let (mut one, seconds) =
-                (slot.load, slot.failures.map_or(0, |(first, last)| (last - first).as_secs()));
+            let mut one = slot.load;
+            let seconds = slot.failures.map_or(0, |(first, last)| (last - first).as_secs());
             one.unreachable = seconds.try_into().unwrap_or(u32::MAX);
             load.replicas.push(one);
         }
@@ -208,7 +208,8 @@ impl Invocation {
 
     fn give_back(&mut self) {
         let Some(assigned) = self.assigned.take() else { return };
-        let (mut state, now) = (self.balancer.state.lock(), Instant::now());
+        let mut state = self.balancer.state.lock();
+        let now = Instant::now();
         state.load.waiting += 1;
         if let Some(slot) = state.slot(Some(assigned)) {
             slot.load.active -= 1;

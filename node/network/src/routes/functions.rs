@@ -77,7 +77,8 @@ impl Routes {
 
     /// Sets the replicas of a function of the node `buyer`, and answers with its load.
     pub async fn set_replicas(&self, buyer: B256, label: &str, mut set: ReplicaSet) -> Result<Reply, Reply> {
-        let (name, mut problem) = (host_label(buyer, label), None);
+        let name = host_label(buyer, label);
+        let mut problem = None;
         let served = self.served(&name)?;
         if !set.is_valid() {
             return Err(refused("the function is beyond its limits"));

@@ -152,8 +152,9 @@ impl Routes {
 
     /// Makes `targets` what the store says, and returns that. The caller holds `changing`.
     fn reload(&self) -> Result<Vec<HostedRoute>, EngineError> {
-        let (all, mut targets, mut functions) =
-            (self.core.store.all::<HostedRoute>()?, HashMap::new(), HashMap::new());
+        let all = self.core.store.all::<HostedRoute>()?;
+        let mut targets = HashMap::new();
+        let mut functions = HashMap::new();
         for hosted in &all {
             match &hosted.function {
                 Some(function) if self.settings.functions > 0 => {

@@ -17,12 +17,13 @@ use sublet_market::{
     relay::{EndCall, LeaseEnd},
 };
 
-use super::{Errand, Gasless, RelayError};
+use super::{Gasless, RelayError, Relayed};
 
 #[async_trait]
 impl EndRelayer for Gasless {
     async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError> {
-        let (core, id) = (&self.core, end.lease);
+        let core = &self.core;
+        let id = end.lease;
         let lease = core.chain.lease(id).await?;
         if core.account.known_voucher().is_some() {
             let call = Call::from(end);
@@ -39,13 +40,14 @@ impl EndRelayer for Gasless {
             || lease.allows(Action::Finish, Party::Buyer, core.now(), core.chain.params());
         let balance = if is_abandoned { core.means().await?.left() } else { 0 };
         let worth = balance.saturating_add(u128::from(lease.rate) * u128::from(refunded_seconds));
-        Ok(Box::pin(self.relay(Errand::End { end, worth })).await?.0)
+        Ok(Box::pin(self.relay(Relayed::End { end, worth })).await?.0)
     }
 }
 
 impl Gasless {
     async fn ask_sponsor(&self, call: &Call, lease: B256, until: u64) -> Result<TxReport, EngineError> {
-        let (core, name) = (&self.core, call.name());
+        let core = &self.core;
+        let name = call.name();
         let node = self.sponsor.ok_or(RelayError::SponsorUnknown)?;
         let call = core.chain.to_sign(call, until);
         let signature = core.account.sign_digest(call.digest(&core.chain.domain())).await?;

@@ -61,7 +61,7 @@ pub struct Moved {
 
 /// What a relayer is to send. Amounts are base units.
 #[derive(Clone, Copy)]
-enum Errand {
+enum Relayed {
     Transfer(Direction, u128),
     /// Worth a fee that is less than `worth`, in base units.
     End {
@@ -108,7 +108,7 @@ impl Gasless {
         };
         match own {
             Err(EngineError::Chain(ChainError::GasMoney { .. })) => {
-                let (report, relayed) = Box::pin(self.relay(Errand::Transfer(direction, amount))).await?;
+                let (report, relayed) = Box::pin(self.relay(Relayed::Transfer(direction, amount))).await?;
                 Ok(Moved { reports: vec![report], relayed: Some(relayed) })
             }
             own => Ok(Moved { reports: own?, relayed: None }),
@@ -141,11 +141,11 @@ impl Gasless {
     }
 
     /// The coins that an order moves beside its fee.
-    async fn amount_of(&self, errand: Errand, fee: u128) -> Result<Option<u128>, ChainError> {
+    async fn amount_of(&self, relayed_call: Relayed, fee: u128) -> Result<Option<u128>, ChainError> {
         let token = self.core.chain.deployment().unit();
-        let (direction, wanted) = match errand {
-            Errand::Transfer(direction, wanted) => (direction, wanted),
-            Errand::End { worth, .. } => return Ok((token.coins(worth) > fee).then_some(0)),
+        let (direction, wanted) = match relayed_call {
+            Relayed::Transfer(direction, wanted) => (direction, wanted),
+            Relayed::End { worth, .. } => return Ok((token.coins(worth) > fee).then_some(0)),
         };
         let has = self.core.chain.balances(self.core.account.maker()).await?;
         let available = if direction == Direction::Deposit { has.wallet } else { has.free };
@@ -153,17 +153,18 @@ impl Gasless {
     }
 
     /// Returns the transaction, with its relayer and the fee in base units.
-    async fn relay(&self, errand: Errand) -> Result<(TxReport, (Address, u128)), EngineError> {
+    async fn relay(&self, relayed_call: Relayed) -> Result<(TxReport, (Address, u128)), EngineError> {
         let _turn = self.turn.lock().await;
-        let (direction, end) = match errand {
-            Errand::Transfer(direction, _) => (direction, None),
-            Errand::End { end, .. } => (Direction::Withdrawal, Some(end)),
+        let (direction, end) = match relayed_call {
+            Relayed::Transfer(direction, _) => (direction, None),
+            Relayed::End { end, .. } => (Direction::Withdrawal, Some(end)),
         };
-        let (token, owner) = (self.core.chain.deployment().unit(), self.core.account.maker());
+        let token = self.core.chain.deployment().unit();
+        let owner = self.core.account.maker();
         let mut last = self.no_relayer(direction);
         for (node, RelayQuote { relayer, fee }) in self.quotes(direction).await?.into_iter().take(MAX_TRIES) {
             let amount = self
-                .amount_of(errand, fee)
+                .amount_of(relayed_call, fee)
                 .await?
                 .ok_or(RelayError::BelowFee { direction, fee: token.base_units(fee) })?;
             let head = self.core.chain.head().await?;
@@ -229,7 +230,8 @@ impl Gasless {
         end: Option<LeaseEnd>,
         order: RelayOrder,
     ) -> Result<SignedRelay, EngineError> {
-        let (chain, account) = (&self.core.chain, &self.core.account);
+        let chain = &self.core.chain;
+        let account = &self.core.account;
         let proof = match direction {
             Direction::Withdrawal => {
                 let signature = account.sign_digest(chain.payments().withdrawal_digest(&order, end)).await?;
@@ -256,7 +258,8 @@ impl Gasless {
         signed: SignedRelay,
         after: u64,
     ) -> Result<Result<TxReport, RelayError>, EngineError> {
-        let (direction, order) = (signed.direction(), signed.order);
+        let direction = signed.direction();
+        let order = signed.order;
         let why = match inquire(&self.core, node, B256::ZERO, &Inquiry::Relay(Box::new(signed))).await {
             Ok((Reply::Noted, _)) => "it has not sent it".to_owned(),
             Ok((refusal, _)) => refusal.to_string(),
@@ -284,7 +287,8 @@ impl Gasless {
         order: &RelayOrder,
         after: u64,
     ) -> Result<Option<Option<TxReport>>, ChainError> {
-        let (chain, first) = (&self.core.chain, after.saturating_add(1));
+        let chain = &self.core.chain;
+        let first = after.saturating_add(1);
         let head = chain.head().await?;
         if head.number < first {
             return Ok(None);

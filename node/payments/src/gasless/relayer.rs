@@ -69,7 +69,8 @@ impl Relayer {
 
     /// Sends an order, unless its gas may cost more than its fee is worth.
     pub(super) async fn send(&self, node: B256, signed: SignedRelay) -> Result<Reply, Reply> {
-        let (order, direction) = (signed.order, signed.direction());
+        let order = signed.order;
+        let direction = signed.direction();
         if order.relayer != self.core.account.maker() || order.fee == 0 {
             return Err(Reply::Refused("the order does not pay this relayer".to_owned()));
         }
@@ -99,7 +100,8 @@ impl Relayer {
 
     /// Whether an order's owner has a lease, has paid this node, or has points.
     async fn is_known(&self, signed: &SignedRelay) -> Result<bool, EngineError> {
-        let (core, owner) = (&self.core, signed.order.owner);
+        let core = &self.core;
+        let owner = signed.order.owner;
         let is_its = |lease: &ChainLease| lease.view.buyer == owner && lease.view.state == LeaseState::Active;
         // A close or a reject passes its simulation only for a running lease. Anyone may abort anyone's.
         let is_known_here = matches!(signed.proof, RelayProof::End { end, .. } if end.call != EndCall::Abort)

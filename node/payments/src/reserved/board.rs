@@ -52,12 +52,14 @@ impl Board {
 
     /// Takes in what `peer` has gossiped.
     pub async fn judge(&self, peer: B256, data: &[u8]) -> GossipVerdict {
-        let (core, now) = (&self.core, self.core.now());
+        let core = &self.core;
+        let now = self.core.now();
         let Some(order) = SignedSale::from_bytes(data).filter(|it| it.is_genuine(&core.chain.domain()))
         else {
             return GossipVerdict::Reject;
         };
-        let (sale, key) = (order.sale, (order.sale.seller, order.sale.salt));
+        let sale = order.sale;
+        let key = (order.sale.seller, order.sale.salt);
         let known = self.heard.lock().get(&key).map(|old| (old.order.sale.valid_until, old.funded_at));
         if !(now..=now + MAX_SALE_LIFE_SECONDS).contains(&sale.valid_until)
             || known.is_some_and(|(valid_until, _)| valid_until >= sale.valid_until)
@@ -131,12 +133,16 @@ impl Board {
         &self,
         wanted: impl Fn(&Lot) -> bool + Send + Sync,
     ) -> Result<Vec<Offered>, EngineError> {
-        let (chain, now, own) = (&self.core.chain, self.core.now(), self.core.account.maker());
+        let chain = &self.core.chain;
+        let now = self.core.now();
+        let own = self.core.account.maker();
         // No account can rent from itself.
         let is_wanted = |lot: &Lot| lot.series.provider != own && wanted(lot);
         let (mut offered, mut known) = (Vec::new(), BTreeMap::<u32, Series>::new());
         for unsold in chain.reservations().reservations_of(chain.deployment().reservations()?).await? {
-            let (source, units, series) = (unsold.id, unsold.units, unsold.series);
+            let source = unsold.id;
+            let units = unsold.units;
+            let series = unsold.series;
             known.insert(series.number, series.clone());
             let price = series.terms.price;
             let lot = series.rest_of(source, now).map(|hours| Lot {
@@ -161,7 +167,9 @@ impl Board {
 
     /// What other holders say that they sell. The `known` series are not read again.
     async fn claimed(&self, mut known: BTreeMap<u32, Series>) -> Result<Vec<(Lot, SignedSale)>, ChainError> {
-        let (chain, now, own) = (&self.core.chain, self.core.now(), self.core.account.maker());
+        let chain = &self.core.chain;
+        let now = self.core.now();
+        let own = self.core.account.maker();
         let mut orders: Vec<SignedSale> = self.heard.lock().values().map(|heard| heard.order).collect();
         orders.retain(|order| order.sale.valid_until >= now + MIN_LIFE && order.sale.seller != own);
         let numbers: BTreeSet<u32> = orders.iter().map(|order| order.sale.id.series).collect();

@@ -124,7 +124,8 @@ impl Holder {
     /// Gives the hours after the current one back to their provider, for the part of their price that the series states.
     pub async fn give_back(&self, id: ReservationId, units: Option<u32>) -> Result<(), EngineError> {
         let (_turn, held, units) = self.take(id, units).await?;
-        let (terms, now) = (&held.series.terms, self.core.now());
+        let terms = &held.series.terms;
+        let now = self.core.now();
         if held.id != id {
             return Err(ReservationError::NotHeld { id }.into());
         } else if now < terms.time_of(id.from) {
@@ -139,14 +140,16 @@ impl Holder {
     pub async fn sell(&self, id: ReservationId, units: Option<u32>, price: u128) -> Result<(), EngineError> {
         self.wallet.require_price(price)?;
         let (_turn, held, units) = self.take(id, units).await?;
-        let (seller, mut sales) = (self.core.account.maker(), self.open_sales().await?);
+        let seller = self.core.account.maker();
+        let mut sales = self.open_sales().await?;
         if sales.len() >= MAX_OF_SELLER {
             return Err(ReservationError::TooManySales { max: MAX_OF_SELLER }.into());
         } else if self.core.refresh_maker(seller).await?.free < self.board.floor {
             return Err(ReservationError::BelowFloor { floor: self.board.floor }.into());
         }
         self.carve(held.id, id, units).await?;
-        let (price, salt) = (self.core.chain.deployment().unit().coins(price), u64::from_be_bytes(random()?));
+        let price = self.core.chain.deployment().unit().coins(price);
+        let salt = u64::from_be_bytes(random()?);
         // Its end is set at each renewal. Until then this says when it was listed.
         sales.push(Sale {
             seller,
@@ -223,7 +226,8 @@ impl Holder {
     /// The sales that have units left. The others are forgotten, unless the endpoint may not show their tokens yet. The caller has
     /// the wallet's turn.
     async fn open_sales(&self) -> Result<Vec<Sale>, EngineError> {
-        let (stored, mut open) = (stored_sales(&self.core)?, Vec::new());
+        let stored = stored_sales(&self.core)?;
+        let mut open = Vec::new();
         for sale in &stored {
             if self.core.now() < sale.valid_until + RENEW_EVERY.as_secs()
                 || units_left(&self.core, sale).await? > 0
@@ -243,7 +247,8 @@ impl Holder {
     }
 
     async fn renew_sales(&self) -> Result<(), EngineError> {
-        let (core, turn) = (&self.core, self.wallet.turn().await);
+        let core = &self.core;
+        let turn = self.wallet.turn().await;
         let sales = self.open_sales().await?;
         for sale in &sales {
             let sale = Sale { valid_until: core.now() + SALE_LIFE, ..*sale };

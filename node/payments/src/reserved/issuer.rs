@@ -82,7 +82,8 @@ impl Issuer {
         let NewSeries { unit, units, traits, price, bond_bps, return_bps, .. } = new;
         self.wallet.require_able().await?;
         self.wallet.require_price(price)?;
-        let (now, token) = (self.core.now(), self.core.chain.deployment().unit());
+        let now = self.core.now();
+        let token = self.core.chain.deployment().unit();
         let length = u16::try_from(new.hours).ok().filter(|hours| (1..=MAX_HOURS).contains(hours));
         let length = length
             .filter(|_| new.start < now + u64::from(MAX_DURATION_SECONDS))
@@ -98,7 +99,8 @@ impl Issuer {
         refuse(&traits)?;
         let bond = token.base_units((token.coins(price) * u128::from(bond_bps)).div_ceil(10_000));
         // On the minute, so that people can type the times that they are shown.
-        let (node, start) = (self.core.node, new.start.max(now) / 60 * 60);
+        let node = self.core.node;
+        let start = new.start.max(now) / 60 * 60;
         Ok(SeriesTerms { node, start, length, units, return_bps, price, bond, unit, traits })
     }
 
@@ -227,7 +229,8 @@ impl Issuer {
 
     /// The redemptions of this node's series that have neither an answer nor a lease that became active, the oldest first.
     async fn unserved(&self, issued: &[Issued]) -> Result<Vec<Redemption>, EngineError> {
-        let (chain, now) = (&self.core.chain, self.core.now());
+        let chain = &self.core.chain;
+        let now = self.core.now();
         let mut open = chain.reservations().redemptions_of(self.core.account.maker()).await?;
         open.retain(|it| !it.answered && now >= it.made_at + ANSWER_AFTER && series_of(issued, it).is_some());
         open.sort_by_key(|it| it.made_at);

@@ -147,7 +147,8 @@ impl Redeemer {
         let Some(id) = purchase.policy.reservation.filter(|_| holdings::is_to_redeem(purchase, uses)) else {
             return Ok(());
         };
-        let (units, bid) = (purchase.spec.units, Box::new(purchase.bid.order.clone()));
+        let units = purchase.spec.units;
+        let bid = Box::new(purchase.bid.order.clone());
         holdings::choose(&self.core, id.series)?;
         refunds::expect(&self.core, purchase.id, id)?;
         self.wallet.send(ReservationCall::Redeem { id, units, bid }).await
@@ -155,7 +156,8 @@ impl Redeemer {
 
     /// Hands the provider's offer for this bid to the buyer, or says why there is none.
     async fn fetch_offer(&self, buyer: &Buyer, purchase: &Purchase) -> Result<Option<String>, EngineError> {
-        let (core, bid) = (&self.core, purchase.id);
+        let core = &self.core;
+        let bid = purchase.id;
         let Some(id) = purchase.policy.reservation else { return Ok(None) };
         let node = core
             .chain

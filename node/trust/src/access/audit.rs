@@ -100,7 +100,8 @@ impl AuditLog {
         account: Address,
         action: &GrantedAction,
     ) -> Result<(), StoreError> {
-        let (at, action) = (self.core.now(), action.to_string());
+        let at = self.core.now();
+        let action = action.to_string();
         let Some(left_out) = self.uses.count(lease, account, &action, at) else { return Ok(()) };
         let event = AuditEvent::Used { action, node, left_out };
         self.core.store.audit().append(vec![AuditNote { at, lease, account, event }], None)

@@ -51,7 +51,8 @@ impl Findings {
         version: Version,
         epoch: &Epoch,
     ) -> Result<(), EngineError> {
-        let (own, news) = (self.core.chain.address(), service.workers.news(self.core.p2p.said()));
+        let own = self.core.chain.address();
+        let news = service.workers.news(self.core.p2p.said());
         let slashed =
             if news.is_empty() { Vec::new() } else { self.core.chain.validators().slashed(version).await? };
         for (place, mut attested) in news {
@@ -78,7 +79,8 @@ impl Findings {
 
     /// Findings whose slots have begun by the chain's newest block, which this node's clock may be ahead of.
     pub(super) fn ready(&self) -> Vec<(Key, (WorkerPlace, SlotFinding))> {
-        let (state, now) = (self.state.lock(), self.core.chain.newest().head.timestamp);
+        let state = self.state.lock();
+        let now = self.core.chain.newest().head.timestamp;
         let ready = state.findings.iter().filter(|(_, (_, finding))| finding.slot <= now);
         ready.take(MOST_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()
     }

@@ -43,7 +43,9 @@ pub(super) fn terms(version: Version) -> Judged {
         Version::First => (16, 24),
         Version::Second => (48, 71),
     };
-    let (window, slot, latency_ms) = (0, 0, u32::MAX);
+    let window = 0;
+    let slot = 0;
+    let latency_ms = u32::MAX;
     let terms =
         SlaTerms { uptime_bps: 10_000, window, slot, quorum, committee, latency_ms, pay_bps: 0, lot: 1 };
     Judged { version, terms }

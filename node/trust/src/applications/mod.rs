@@ -202,7 +202,8 @@ impl Orchestrator {
         let has_findings = !self.findings.ready().is_empty();
         // Last, because looking at machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
-        let (is_host, must_resign) = (is_staying(&own), fitness.must_resign());
+        let is_host = is_staying(&own);
+        let must_resign = fitness.must_resign();
         let is_trapped = fitness.is_trapped(application, &own).await?;
         let steps = {
             let state = self.lock();
@@ -370,8 +371,10 @@ impl Orchestrator {
 
     fn start(self: &Arc<Self>, step: Step, application: &Application, plan: &Arc<Plan>, epoch: &Epoch) {
         let id = job_of(step);
-        let (engine, application, plan, epoch) =
-            (Arc::clone(self), application.clone(), Arc::clone(plan), epoch.clone());
+        let engine = Arc::clone(self);
+        let application = application.clone();
+        let plan = Arc::clone(plan);
+        let epoch = epoch.clone();
         self.jobs.start(id, async move {
             let ended = job_end(step, engine.take(step, &application, &plan, &epoch).await);
             engine.service.health.lock().note(Task::Job(id), ended.as_ref().err().map(ToString::to_string));

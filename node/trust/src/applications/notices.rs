@@ -73,7 +73,8 @@ impl Notices {
         let token = core.chain.deployment().unit();
         // In whole hours, so that the text does not change with each look.
         let until = |due_at: u64| format_duration(due_at.saturating_sub(core.now()) / 3_600 * 3_600);
-        let (mut notices, is_host) = (Vec::new(), is_staying(own));
+        let mut notices = Vec::new();
+        let is_host = is_staying(own);
         if is_host && let Some((settings, due_at)) = application.announced().await? {
             notices.push(format!(
                 "in {}, a worker earns {}, an epoch lasts {} s, leaving takes {}, and {} misses burn a slot's stake",

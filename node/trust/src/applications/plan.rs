@@ -138,7 +138,8 @@ impl Context<'_> {
             provider: worker.host,
             traits: machine.traits.clone(),
         };
-        let (tests, probes) = (group.tests.clone(), group.probes());
+        let tests = group.tests.clone();
+        let probes = group.probes();
         Ok(Some(Seat { id, number: worker.seat, name, order, tests, probes, measurement, sealed }))
     }
 

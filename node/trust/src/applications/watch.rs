@@ -242,7 +242,8 @@ impl WorkerWatch {
     }
 
     async fn pass(self: &Arc<Self>, watched: &Watched, began: u64) -> Result<(), EngineError> {
-        let (now, key) = (self.core.now(), self.core.account.key());
+        let now = self.core.now();
+        let key = self.core.account.key();
         let (slot, length) = slot_at(watched.epoch_seconds, now);
         if slot <= began || slot < watched.started_at || watched.is_stale(now) {
             return Ok(());
@@ -261,7 +262,9 @@ impl WorkerWatch {
                 continue;
             }
             let node = watched.hosts.get(&worker.place.host).map(|host| host.node).unwrap_or_default();
-            let (watch, id, worker) = (Arc::clone(self), worker.id, worker.clone());
+            let watch = Arc::clone(self);
+            let id = worker.id;
+            let worker = worker.clone();
             let look =
                 Look { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
             if self.jobs.try_start(id, async move { watch.look(&look, &worker).await }) {
@@ -388,14 +391,13 @@ async fn workers(
 ) -> Result<Vec<Worker>, EngineError> {
     let Some(specification) = application.specification(epoch.version).await? else { return Ok(Vec::new()) };
     let tests: Vec<Arc<[Probe]>> = specification.groups.iter().map(|group| group.probes().into()).collect();
-    let (sealings, dealt) = (scope.read(&specification), application.allotment(epoch).await?);
+    let sealings = scope.read(&specification);
+    let dealt = application.allotment(epoch).await?;
     let worker = |one: &sublet_infra::allot::Worker| {
         let place = WorkerPlace { host: one.host, seat: one.seat, round: epoch.round };
         let group = usize::from(one.group);
-        let (tests, name) = (
-            Arc::clone(tests.get(group)?),
-            specification.groups.get(group)?.host_name(one.instance, one.worker),
-        );
+        let tests = Arc::clone(tests.get(group)?);
+        let name = specification.groups.get(group)?.host_name(one.instance, one.worker);
         let sealed =
             sealings.get(group)?.as_ref().ok()?.as_ref().map(|it| (Arc::clone(it), it.machine_id(&name)));
         Some(Worker { id: application.worker_id(&place), place, tests, sealed })

@@ -67,7 +67,8 @@ impl Tenant {
 
     /// A successor is rented although some of its predecessor's holders are down.
     async fn quorum_for(&self, new: &NewBid) -> Result<Quorum, EngineError> {
-        let (store, old) = (&self.core.store, new.continues.unwrap_or_default());
+        let store = &self.core.store;
+        let old = new.continues.unwrap_or_default();
         let former = store.find::<Purchase>(old.as_slice())?.and_then(|old| launch_of(&old.manifest)?.quorum);
         let end = store.find::<ChainLease>(old.as_slice())?.and_then(|lease| lease.end);
         let is_late = end.is_some_and(|end| self.core.now() > end.at.saturating_add(REBID_SECONDS));
@@ -95,7 +96,8 @@ impl Tenant {
     /// A launch document without logins: this host's measurement of an image, its minimum TCB, and the holders' keys.
     async fn draft_launch(&self, image: &str, quorum: Quorum) -> Result<Launch, EngineError> {
         check_image(image).map_err(EngineError::input)?;
-        let (image, trust) = (split_image(image).0, &self.settings.trust);
+        let image = split_image(image).0;
+        let trust = &self.settings.trust;
         let images = self.settings.outside.measure(image).await;
         let mut images = images.map_err(|why| ConfidentialError::Measure { image: image.to_owned(), why })?;
         images.emulated = images.emulated.filter(|_| trust.emulated);

@@ -35,7 +35,8 @@ impl HolderWatch {
         }
         let absent = last.map(|poll| poll.absent.clone()).unwrap_or_default();
         all.insert(lease, Poll { at: Instant::now(), quorum: quorum.clone(), absent });
-        let (all, holding) = (Arc::clone(&self.0), Arc::clone(holding));
+        let all = Arc::clone(&self.0);
+        let holding = Arc::clone(holding);
         tokio::spawn(async move {
             let absent = holding.absent(&quorum).await;
             if let Some(poll) = all.lock().get_mut(&lease).filter(|poll| poll.quorum == quorum) {
@@ -47,8 +48,10 @@ impl HolderWatch {
     /// The leases with absent holders, and what their owner should know.
     pub(super) fn findings(&self) -> Vec<(B256, String)> {
         let describe = |(lease, Poll { quorum, absent, .. }): (&B256, &Poll)| {
-            let (all, needed) = (quorum.holders.len(), quorum.threshold);
-            let (left, absent) = (all.saturating_sub(absent.len()), absent.join(", "));
+            let all = quorum.holders.len();
+            let needed = quorum.threshold;
+            let left = all.saturating_sub(absent.len());
+            let absent = absent.join(", ");
             (
                 *lease,
                 format!(

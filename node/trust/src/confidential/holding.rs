@@ -66,7 +66,8 @@ impl Holding {
                 });
             }
         };
-        let (launch, lease) = (release.launch.digest(), release.attested.claims.lease);
+        let launch = release.launch.digest();
+        let lease = release.attested.claims.lease;
         let released = self.release(release, seat).await;
         let (share, Verified { measurement, emulated, .. }) = released
             .inspect_err(|error| tracing::debug!(%launch, %lease, %error, "kept a share of a key"))?;
@@ -96,9 +97,11 @@ impl Holding {
             tracing::debug!(%error, "cannot look a worker up");
             ConfidentialError::ApplicationUnread
         };
-        let (chain, host) = (&self.core.chain, Address::from(seat.host.0));
+        let chain = &self.core.chain;
+        let host = Address::from(seat.host.0);
         let application = chain.infra().application(seat.application.0.into()).await.map_err(unread)?;
-        let (launch, key) = (release.launch.digest().0.into(), release.attested.claims.share_key.0.0.into());
+        let launch = release.launch.digest().0.into();
+        let key = release.attested.claims.share_key.0.0.into();
         if !application.is_release_recorded(host, seat.number, launch, key).await.map_err(unread)? {
             return Err(ConfidentialError::NotRecorded);
         }

@@ -88,7 +88,8 @@ impl Host {
 
     /// The machine of a lease that the peer `node` has bought.
     fn machine_of(&self, node: B256, lease: Digest) -> Result<Hosted<'_>, ConfidentialError> {
-        let (store, maker) = (&self.core.store, self.core.account.maker());
+        let store = &self.core.store;
+        let maker = self.core.account.maker();
         let is_theirs = match self.promise(lease) {
             Some(promise) => promise.bid.order.node == node && is_running(&promise),
             // After this node has lost its store, only the buyer has the launch document and can unlock the disk.
@@ -113,7 +114,7 @@ impl Host {
                 let host = Arc::clone(&self);
                 let stop = stop.clone();
                 jobs.start(promise.id, async move {
-                    stop.run_until_cancelled(Box::pin(host.tend(&promise))).await.unwrap_or(JobEnd::Done)
+                    stop.run_until_cancelled(Box::pin(host.reconcile(&promise))).await.unwrap_or(JobEnd::Done)
                 });
             }
             Ok::<_, StoreError>(())
@@ -121,7 +122,7 @@ impl Host {
         Runner::every(LOOK_EVERY, &stop).draining(&jobs).run("confidential machines", pass).await;
     }
 
-    async fn tend(&self, promise: &Promise) -> JobEnd {
+    async fn reconcile(&self, promise: &Promise) -> JobEnd {
         let guest = self.hosted(promise.id);
         let (Ok((DiskState::Locked, Some(record))), Some(launch)) =
             (guest.status().await, launch_of(&promise.manifest))

@@ -71,7 +71,8 @@ impl SealScope {
         let workload = workload_of(group, tee)?;
         let seal =
             WorkerSeal::read(tee.seal.as_ref().ok_or(SealError::Unsealed)?).ok_or(SealError::Unreadable)?;
-        let (sealed, written) = (&seal.launch, self.launch(seal.launch.clone(), group, tee, seal.key)?);
+        let sealed = &seal.launch;
+        let written = self.launch(seal.launch.clone(), group, tee, seal.key)?;
         if sealed.salt != written.salt {
             return Err(SealError::OtherApplication);
         }
@@ -110,7 +111,8 @@ pub fn key_holders_of(launch: &Launch) -> KeyHolders {
 
 /// What a group's workers run, without the key. The error says why they cannot be confidential.
 pub fn workload_of(group: &WorkerGroup, tee: &TeeWorker) -> Result<Workload, SealError> {
-    let (machine, plain) = (&group.machine, |text: &Text| text.plain().unwrap_or_default());
+    let machine = &group.machine;
+    let plain = |text: &Text| text.plain().unwrap_or_default();
     let sum = |artifact: &EncryptedArtifact| Digest::from(artifact.sha256.unwrap_or_default().0);
     let workload = Workload {
         script: machine.user_data.as_ref().map(plain).unwrap_or_default(),

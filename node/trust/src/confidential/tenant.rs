@@ -180,7 +180,8 @@ impl Tenant {
         let nonce = random::<32>()?.into();
         let attested = guest.attest(nonce).await.map_err(Stop::Machine)?;
         let report = attested.verify(launch, nonce, &self.settings.trust, self.core.now());
-        let (report, claims) = (report.map_err(|refusal| Stop::Machine(refusal.into()))?, attested.claims);
+        let report = report.map_err(|refusal| Stop::Machine(refusal.into()))?;
+        let claims = attested.claims;
         if claims.lease.0 != purchase.id.0 {
             return Err(Stop::Machine(ConfidentialError::Another("lease")));
         }

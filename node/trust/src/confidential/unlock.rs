@@ -49,7 +49,8 @@ impl Courier<'_> {
         let mut releases: FuturesUnordered<_> = places
             .map(|(at, (holder, envelope))| async move { (at, holder, self.release(holder, envelope).await) })
             .collect();
-        let (mut got, mut reasons) = (0, Vec::new());
+        let mut got = 0;
+        let mut reasons = Vec::new();
         while let Some((at, holder, share)) = releases.next().await {
             let why = match share {
                 Ok(share) => match self.guest.ask(request(at, share)).await? {

@@ -68,8 +68,8 @@ impl WorkerHost {
         }
         let guest = Hosted { backend, endorser: &self.endorser, machine };
         self.record_boot(&guest, worker).await?;
-        let (application, host) =
-            (worker.application.address.into_array(), self.core.chain.address().into_array());
+        let application = worker.application.address.into_array();
+        let host = self.core.chain.address().into_array();
         let seat = Some(Seat { application: application.into(), host: host.into(), number: worker.seat });
         let courier = Courier { guest: &guest, holding: &self.holding, launch: &sealed.seal.launch, seat };
         open_disk(&courier).await?;
@@ -88,7 +88,8 @@ impl WorkerHost {
     /// Verifies the machine as its holders will, and records this boot's key on chain.
     async fn record_boot(&self, guest: &Hosted<'_>, worker: &Assigned<'_>) -> Result<(), EngineError> {
         let Assigned { application, epoch, seat, machine, sealed, .. } = *worker;
-        let (nonce, trust) = (Digest::default(), Trust { emulated: true, min_tcb: MinimumTcb::NONE });
+        let nonce = Digest::default();
+        let trust = Trust { emulated: true, min_tcb: MinimumTcb::NONE };
         let attested = guest.attest(nonce).await?;
         attested.verify(&sealed.seal.launch, nonce, &trust, self.core.now()).map_err(
             |refusal| match refusal {
@@ -96,7 +97,8 @@ impl WorkerHost {
                 _ => ConfidentialError::UnfitHost(refusal),
             },
         )?;
-        let (launch, key) = (sealed.seal.launch.digest().0.into(), attested.claims.share_key.0.0.into());
+        let launch = sealed.seal.launch.digest().0.into();
+        let key = attested.claims.share_key.0.0.into();
         if application.is_release_recorded(self.core.chain.address(), seat, launch, key).await? {
             return Ok(());
         }

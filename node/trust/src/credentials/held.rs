@@ -56,7 +56,8 @@ impl Credentials {
     /// # Errors
     /// The claims cannot be written, the network has no contract for status lists, or the key cannot sign.
     pub async fn issue_credential(&self, new: NewCredential) -> Result<HeldCredential, EngineError> {
-        let (issuer, now) = (self.core.account.key(), self.core.now());
+        let issuer = self.core.account.key();
+        let now = self.core.now();
         let _turn = self.issuing.lock().await;
         let contract = self.core.chain.deployment().credentials()?;
         let taken = self.places(issuer, |_| true)?;
@@ -169,7 +170,8 @@ impl Credentials {
     }
 
     async fn present(&self, jwts: &[String], audience: &str, nonce: &str) -> Result<String, EngineError> {
-        let (holder, now) = (self.did_of(self.core.account.key()), self.core.now());
+        let holder = self.did_of(self.core.account.key());
+        let now = self.core.now();
         let times = (now.saturating_sub(BEHIND), now.saturating_add(PRESENTED_FOR));
         self.sign_jwt(Presentation::to_sign(&holder, jwts, audience, nonce, times).map_err(refused)?).await
     }
@@ -180,7 +182,8 @@ impl Credentials {
     /// # Errors
     /// One of the keys cannot sign.
     pub async fn vouch_both_ways(&self, node_key: &Keypair) -> Result<[String; 2], EngineError> {
-        let (node, account) = (Did::Node(self.core.node), self.did_of(self.core.account.maker()));
+        let node = Did::Node(self.core.node);
+        let account = self.did_of(self.core.account.maker());
         let says = |issuer, subject, claim: &str, of: Did| Credential {
             issuer,
             subject,
@@ -256,7 +259,8 @@ fn refused(refusal: Refusal) -> EngineError {
 /// The chain does not answer.
 pub async fn check_status(chain: &Chain, credential: &Credential) -> Result<Result<(), Refusal>, ChainError> {
     let Some(status) = &credential.status else { return Ok(Ok(())) };
-    let (deployment, issuer) = (chain.deployment(), credential.issuer);
+    let deployment = chain.deployment();
+    let issuer = credential.issuer;
     let own = match (issuer, deployment.credentials()) {
         (Did::Account { address, .. }, Ok(contract)) => {
             Some((address, Status::list_on_chain(deployment.chain_id, contract, address)))

@@ -43,7 +43,8 @@ impl Credentials {
         if policy.require.is_empty() {
             return Ok(None);
         }
-        let (mut valid, mut refused) = (Vec::new(), Vec::new());
+        let mut valid = Vec::new();
+        let mut refused = Vec::new();
         for named in Reference::among(traits.iter()).take(MOST_LOOKED_AT) {
             let asked = self.core.p2p.credential(node, named.hash);
             let bytes = match tokio::time::timeout(FETCH_LIMIT, asked).await {

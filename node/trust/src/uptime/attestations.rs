@@ -29,7 +29,8 @@ struct Counts(Mutex<BTreeMap<(u64, bool, Address), u32>>);
 impl Counts {
     /// Whether a validator may say more of slots like this one.
     fn count(&self, slot: u64, validator: Address) -> bool {
-        let (epoch, mut counts) = (epoch_of(slot), self.0.lock());
+        let epoch = epoch_of(slot);
+        let mut counts = self.0.lock();
         counts.retain(|(other, _, _), _| other.saturating_add(8) > epoch);
         let count = counts.entry((epoch, slot.is_multiple_of(EPOCH), validator)).or_default();
         *count = count.saturating_add(1);
@@ -121,8 +122,10 @@ impl Attestations {
         signed: &SignedAttestation,
         oldest: u64,
     ) -> Result<Option<Address>, EngineError> {
-        let (now, said) = (self.core.now(), self.core.p2p.said());
-        let (lease, slot) = (signed.attestation.lease, signed.attestation.slot);
+        let now = self.core.now();
+        let said = self.core.p2p.said();
+        let lease = signed.attestation.lease;
+        let slot = signed.attestation.slot;
         let is_timely = slot <= now.saturating_add(CLOCKS) && slot.saturating_add(oldest) >= now;
         // What is known is not counted: others may send a validator's words again.
         if !is_timely || said.knows(signed) {

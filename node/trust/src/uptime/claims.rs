@@ -137,7 +137,8 @@ impl Credits<'_> {
     async fn keep_provable(&self, version: Version, attested: &Attested) -> Result<bool, EngineError> {
         match draw(self.core, version, attested.slot).await {
             Err(EngineError::Chain(error)) if error.revert_name() == Some("UnknownBlock") => {
-                let (lease, slot) = (attested.lease, attested.slot);
+                let lease = attested.lease;
+                let slot = attested.slot;
                 tracing::warn!(%lease, slot, "a missed slot cannot be claimed: the chain no longer knows the block of its seed");
                 self.forget(attested).map(|()| false)
             }

@@ -84,7 +84,8 @@ impl<'a> Backfill<'a> {
         peers.sort_by_key(|peer| {
             keccak256([peer.as_slice(), lease.as_slice(), &newest.to_be_bytes()].concat())
         });
-        let (mut taken, mut answered) = (0_usize, false);
+        let mut taken = 0_usize;
+        let mut answered = false;
         for peer in peers.into_iter().take(PEERS) {
             let mut next = from;
             for _ in 0..MOST_ANSWERS {

@@ -73,7 +73,9 @@ impl<'a> Earnings<'a> {
 
     /// Has the committees paid to which this validator belongs.
     pub(super) async fn claim_all(&mut self) -> Result<(), EngineError> {
-        let (now, key, said) = (self.core.now(), self.core.account.key(), self.core.p2p.said());
+        let now = self.core.now();
+        let key = self.core.account.key();
+        let said = self.core.p2p.said();
         self.claims.retain(|(slot, _), _| slot.saturating_add(LONGEST) > now);
         let is_open = |(slot, lease): &(u64, B256)| {
             slot.saturating_add(LONGEST) > now
@@ -95,7 +97,8 @@ impl<'a> Earnings<'a> {
     /// Has a slot paid if the lot has fallen on it, and it is this validator's turn.
     async fn claim(&mut self, lease: B256, slot: u64, facts: &Facts) -> Result<Claim, EngineError> {
         let Facts { terms, rate, .. } = facts;
-        let (version, drawn_by) = (terms.version, terms.drawn_by(slot));
+        let version = terms.version;
+        let drawn_by = terms.drawn_by(slot);
         let end = slot.saturating_add(terms.slot.into());
         let due = if terms.lot == 1 { end } else { drawn_by.saturating_mul(EPOCH) };
         let now = self.core.now();
@@ -111,8 +114,8 @@ impl<'a> Earnings<'a> {
                 return Ok(Claim::Settled);
             }
         }
-        let (mut votes, slashed) =
-            (self.core.p2p.said().of_slot(lease, slot), self.core.chain.validators().slashed(version).await?);
+        let mut votes = self.core.p2p.said().of_slot(lease, slot);
+        let slashed = self.core.chain.validators().slashed(version).await?;
         votes.retain(|(validator, _)| !slashed.contains(validator));
         let attested = Attested { lease, slot, votes };
         let committees = self.registry.committees(version, epoch_of(slot)).await?;
@@ -140,7 +143,9 @@ impl<'a> Earnings<'a> {
         share: u128,
     ) -> Result<Claim, EngineError> {
         let Facts { terms, buyer, .. } = facts;
-        let (version, slot, now) = (terms.version, finding.slot, self.core.now());
+        let version = terms.version;
+        let slot = finding.slot;
+        let now = self.core.now();
         let paid = self.core.chain.uptime().decided(version, lease, terms.window_of(slot)).await?.paid;
         let was_paid = !(paid & terms.bit_of(slot)).is_zero();
         if was_paid && version == Version::First {

@@ -169,7 +169,8 @@ impl Registry {
         &self,
         leases: &BTreeSet<B256>,
     ) -> Result<HashMap<B256, Facts>, EngineError> {
-        let (now, known) = (self.core.now(), || self.leases.lock());
+        let now = self.core.now();
+        let known = || self.leases.lock();
         let new: Vec<B256> = {
             let known = known();
             let is_new = |lease: &&B256| match known.get(*lease) {

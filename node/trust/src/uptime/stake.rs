@@ -85,7 +85,8 @@ impl<'a> Stakes<'a> {
 
     /// What the owner should know of stakes that are in order otherwise.
     async fn remark(&self) -> Result<Option<String>, EngineError> {
-        let (chain, key) = (&self.core.chain, self.core.account.key());
+        let chain = &self.core.chain;
+        let key = self.core.account.key();
         if chain.deployment().newest() == Version::First {
             return Ok(None);
         }
@@ -108,7 +109,8 @@ impl<'a> Stakes<'a> {
     }
 
     async fn wanted_versions(&self) -> Result<Vec<Version>, EngineError> {
-        let (chain, key) = (&self.core.chain, self.core.account.key());
+        let chain = &self.core.chain;
+        let key = self.core.account.key();
         let newest = chain.deployment().newest();
         if let Staking::In(versions) = &self.wanted {
             return match versions.iter().find(|version| **version > newest) {
@@ -203,7 +205,8 @@ impl<'a> Stakes<'a> {
 
     /// Stored before it is used, as a KMS would sign another one the next time.
     async fn secret_of(&self, stake: u64) -> Result<B256, EngineError> {
-        let (core, market) = (&self.core, self.core.chain.deployment().market);
+        let core = &self.core;
+        let market = self.core.chain.deployment().market;
         let key = format!("beacon_secret_{market:#x}_{stake}");
         if let Some(secret) = core.store.meta(&key)? {
             return Ok(secret);

@@ -62,7 +62,8 @@ impl<'a> Totals<'a> {
     }
 
     pub(super) async fn count(&mut self) -> Result<(), EngineError> {
-        let (now, said) = (self.core.now(), self.core.p2p.said());
+        let now = self.core.now();
+        let said = self.core.p2p.said();
         let mut over = said.before(now.saturating_sub(LATE));
         let before = match self.before {
             Some(before) => before,

@@ -97,7 +97,8 @@ struct Memory {
 impl Memory {
     /// What the next process starts with: it reads the watched leases again, as if they had just begun.
     fn to_store(&self) -> Self {
-        let (mut opened, mut begun) = (self.opened.clone(), self.begun.clone());
+        let mut opened = self.opened.clone();
+        let mut begun = self.begun.clone();
         opened.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.nodes)));
         begun.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.from)));
         Self { next_block: self.next_block, opened, begun, watched: HashMap::new() }
@@ -199,7 +200,8 @@ impl Validator {
 
     /// Starts the looks that are due. Returns false if one has to wait: a provider takes one probe of a lease at a time.
     async fn start_looks(self: &Arc<Self>, memory: &mut Memory, began: u64) -> bool {
-        let (now, key) = (self.core.now(), self.core.account.key());
+        let now = self.core.now();
+        let key = self.core.account.key();
         let mut are_all_started = true;
         for (lease, watched) in &mut memory.watched {
             let terms = watched.terms;
@@ -212,7 +214,9 @@ impl Validator {
             let is_drawn = self.uptime.registry.is_drawn(*lease, slot, &terms, key).await;
             let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
             if watched.nodes.provider != self.core.node && is_drawn {
-                let (validator, lease, watched) = (Arc::clone(self), *lease, *watched);
+                let validator = Arc::clone(self);
+                let lease = *lease;
+                let watched = *watched;
                 if !self.jobs.try_start(lease, async move { validator.look(lease, watched, slot).await }) {
                     are_all_started = false;
                     continue;
@@ -244,7 +248,9 @@ impl Validator {
                     && let Some(terms) = self.uptime.registry.terms_of(arbiter).await?
                 {
                     let until = view.funded_until.into();
-                    let (buyer, rate, from) = (view.buyer, view.rate, *from);
+                    let buyer = view.buyer;
+                    let rate = view.rate;
+                    let from = *from;
                     memory
                         .watched
                         .insert(*lease, Watched { nodes, buyer, rate, terms, from, until, last: 0 });
@@ -286,7 +292,8 @@ impl Validator {
             tracing::debug!(%lease, slot, %buyer, "nobody pays for a look at this machine");
             return JobEnd::Done;
         }
-        let (begun, moment) = (Instant::now(), self.core.now());
+        let begun = Instant::now();
+        let moment = self.core.now();
         let limit = Duration::from_millis(terms.latency_ms.into());
         let visit = async {
             let mut stream = self.buyer.tunnels.open_probe(nodes.provider, lease).await?;

@@ -132,7 +132,8 @@ impl Anchors {
         self.core.store.usage().mark_anchored(&anchored)?;
         let leases: Vec<_> = new.iter().map(|log| (log.lease, first(log), log.next)).collect();
         let digests = digests(&self.core.store, &self.core.chain.domain(), &leases)?;
-        let (at, account) = (self.core.now(), self.core.account.key());
+        let at = self.core.now();
+        let account = self.core.account.key();
         let count = u64::try_from(digests.len()).unwrap_or(u64::MAX);
         Ok(merkle::root(&digests).map(|root| UsageAnchor { at, root, count, leases, account, tx: None }))
     }

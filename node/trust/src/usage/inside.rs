@@ -28,7 +28,9 @@ pub async fn counters_of(buyer: &Buyer, lease: B256) -> Result<Usage, EngineErro
 /// The kernel's counters. They are the tenant's word to itself: nothing is paid by them.
 fn read(said: &str) -> Option<Usage> {
     let mut usage = Usage::default();
-    let (mut total, mut available, mut disks) = (0_u64, 0_u64, Vec::new());
+    let mut total = 0_u64;
+    let mut available = 0_u64;
+    let mut disks = Vec::new();
     for line in said.lines() {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let Some(first) = fields.first() else { continue };

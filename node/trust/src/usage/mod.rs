@@ -17,6 +17,7 @@ use sublet_store::{ChainLease, Store, StoreError};
 /// The store cannot be read.
 pub fn chain(store: &Store, domain: Domain, lease: B256) -> Result<Option<UsageChain>, StoreError> {
     let Some(ChainLease { view, .. }) = store.find(lease.as_slice())? else { return Ok(None) };
-    let (buyer, provider) = (view.buyer, view.provider);
+    let buyer = view.buyer;
+    let provider = view.provider;
     Ok(Some(UsageChain { domain, lease, buyer, provider, records: store.usage().of_lease(lease)? }))
 }

@@ -77,7 +77,8 @@ impl Sight {
             ));
         }
         if self.tunnel_bytes > record.tunnel_bytes.saturating_add(IN_FLIGHT) {
-            let (ours, theirs) = (self.tunnel_bytes, record.tunnel_bytes);
+            let ours = self.tunnel_bytes;
+            let theirs = record.tunnel_bytes;
             return Some(format!("this node alone exchanged {ours} bytes with the machine, not {theirs}"));
         }
         None
@@ -137,7 +138,8 @@ impl Receipts {
         signed: SignedUsage,
     ) -> Result<Result<UsageReceipt, Decline>, EngineError> {
         let malformed = |why: &str| Ok(Err(Decline::new(DeclineCode::Malformed, why)));
-        let (store, record) = (&self.core.store, &signed.record);
+        let store = &self.core.store;
+        let record = &signed.record;
         let domain = self.core.chain.domain();
         let purchase = store.find::<Purchase>(lease.id.as_slice())?;
         let accept = purchase.as_ref().and_then(|purchase| purchase.accept.as_ref());

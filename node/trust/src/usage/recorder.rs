@@ -78,7 +78,8 @@ impl Recorder {
     }
 
     async fn make_due_records(&self, readings: &dyn Readings) -> Result<(), EngineError> {
-        let (maker, now) = (self.core.account.maker(), self.core.now());
+        let maker = self.core.account.maker();
+        let now = self.core.now();
         for lease in self.core.store.all::<ChainLease>()? {
             if lease.view.provider != maker
                 || lease.view.state != LeaseState::Active
@@ -150,7 +151,8 @@ impl Recorder {
     }
 
     async fn send_records(&self) -> Result<(), EngineError> {
-        let (maker, now) = (self.core.account.maker(), self.core.now());
+        let maker = self.core.account.maker();
+        let now = self.core.now();
         let mut waiting = Vec::new();
         for log in self.core.store.all::<UsageLog>()? {
             let lease = self.core.store.find::<ChainLease>(log.lease.as_slice())?;

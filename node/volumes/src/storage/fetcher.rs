@@ -57,7 +57,8 @@ impl StorageHost {
         leased: &Leased,
         Record { schedule, mut receipts, .. }: Record,
     ) -> Result<(), Failure> {
-        let (schedule, now) = (schedule.ok_or("it has no schedule")?, self.core.now());
+        let schedule = schedule.ok_or("it has no schedule")?;
+        let now = self.core.now();
         let every = u64::from(schedule.every).max(MIN_INTERVAL);
         leased.update(|record| record.due_at = now + every.min(RETRY_AFTER))?;
         // The buyer's node may have deleted snapshots, and stopped before it set a new schedule.

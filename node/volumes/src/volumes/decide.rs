@@ -104,7 +104,8 @@ fn is_check_due(volume: &Volume, least_bytes: u64, now: u64) -> bool {
 }
 
 fn is_backup_due(volume: &Volume, holder: &VolumeHolder, machine: &Machine, now: u64) -> bool {
-    let (since, every) = (volume.unsaved_since().unwrap_or(0), u64::from(volume.policy.every));
+    let since = volume.unsaved_since().unwrap_or(0);
+    let every = u64::from(volume.policy.every);
     // It begins early enough to be complete when the newest one is an interval old.
     let slowest = volume
         .catalog

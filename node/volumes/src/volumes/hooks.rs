@@ -56,7 +56,8 @@ fn admit<'a>(
     names: impl Iterator<Item = &'a String>,
     own: (Option<&str>, Option<B256>),
 ) -> Result<Vec<String>, VolumeError> {
-    let (mut warnings, mut costs) = (Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
+    let mut costs = Vec::new();
     for name in names {
         core.restic.require_program()?;
         if let Some(user) = machines::user_of(&core.store, name, own)? {

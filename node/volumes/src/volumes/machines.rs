@@ -55,7 +55,8 @@ impl State {
 
 /// Those that have or want a volume, oldest first.
 pub(super) fn all(store: &Store, volumes: &[Volume]) -> Result<Vec<Machine>, StoreError> {
-    let (mut purchases, mut all) = (store.all_where(|it: &Purchase| !it.pooled)?, Vec::new());
+    let mut purchases = store.all_where(|it: &Purchase| !it.pooled)?;
+    let mut all = Vec::new();
     purchases.sort_by_key(|purchase| purchase.settled_at);
     for purchase in purchases.iter().filter(|purchase| purchase.is_open()) {
         let (deployment, mounts) = mounts_of(store, purchase, volumes)?;
@@ -109,7 +110,8 @@ fn mounts_of(
 }
 
 pub(super) fn earlier_leases(store: &Store, purchase: &Purchase) -> Result<Vec<B256>, StoreError> {
-    let (mut all, mut next) = (Vec::new(), purchase.manifest.migrate_from);
+    let mut all = Vec::new();
+    let mut next = purchase.manifest.migrate_from;
     while let Some(lease) = next {
         all.push(lease);
         next = store.find::<Purchase>(lease.as_slice())?.and_then(|old| old.manifest.migrate_from);

@@ -172,7 +172,8 @@ impl Volumes {
     /// Changes settings. An earlier folder or bucket keeps its backups.
     pub async fn change(&self, name: &str, change: VolumeChange) -> Result<VolumeStatus, EngineError> {
         let old = self.records.get(name)?;
-        let (target, policy) = (change.new_target(old.plan())?, change.applied_to(old.policy)?);
+        let target = change.new_target(old.plan())?;
+        let policy = change.applied_to(old.policy)?;
         if let Some(target) = target {
             let _lock = self.worker.locks.lock(keccak256(name)).await;
             let VolumeStatus { volume, phase, .. } = self.one(name)?;
@@ -263,7 +264,8 @@ impl Volumes {
     /// Deletes a volume that nothing uses, and its repository unless `keeps_backups`.
     pub async fn delete(&self, name: &str, keeps_backups: bool) -> Result<VolumeStatus, EngineError> {
         let _lock = self.worker.locks.lock(keccak256(name)).await;
-        let (status, store) = (self.one(name)?, &self.records.0.store);
+        let status = self.one(name)?;
+        let store = &self.records.0.store;
         if let Some(user) = machines::user_of(store, name, (None, None))?.or(status.machine.clone()) {
             return Err(VolumeError::InUse { name: name.to_owned(), user }.into());
         }

@@ -55,7 +55,8 @@ impl VolumeReconciler<'_> {
     /// It needs no volume's lock, so that a long transfer delays no renewal.
     async fn maintain_leases(&self) -> Result<(), VolumeError> {
         for lease in self.worker.recovery.unclaimed()? {
-            let (worker, stop) = (Arc::clone(self.worker), self.stop.clone());
+            let worker = Arc::clone(self.worker);
+            let stop = self.stop.clone();
             self.jobs.start(lease, async move {
                 let Some(Err(error)) =
                     stop.run_until_cancelled(worker.recovery.claim(lease, &worker.locks)).await
@@ -80,7 +81,8 @@ impl VolumeReconciler<'_> {
     }
 
     fn advance(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {
-        let (records, name) = (&self.worker.records, &volume.name);
+        let records = &self.worker.records;
+        let name = &volume.name;
         match self.worker.next_step(volume, machines) {
             Step::Wait => return Ok(()),
             Step::Run(work) => {
@@ -104,7 +106,9 @@ impl VolumeReconciler<'_> {
     }
 
     fn start(&self, name: &str, is_new: bool) {
-        let (worker, name, stop) = (Arc::clone(self.worker), name.to_owned(), self.stop.clone());
+        let worker = Arc::clone(self.worker);
+        let name = name.to_owned();
+        let stop = self.stop.clone();
         self.jobs.start(keccak256(&name), async move {
             let step = async { if is_new { worker.declare(&name).await } else { worker.step(&name).await } };
             stop.run_until_cancelled(step).await.unwrap_or(Ok(JobEnd::Done)).unwrap_or_else(|error| {

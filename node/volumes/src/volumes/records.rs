@@ -85,7 +85,8 @@ impl Records {
         problem: Option<String>,
         seconds: u64,
     ) -> Result<(), VolumeError> {
-        let (now, lease) = (self.0.now(), before.holder.as_ref().map(|holder| holder.lease));
+        let now = self.0.now();
+        let lease = before.holder.as_ref().map(|holder| holder.lease);
         self.update(&before.name, |volume| {
             if work == Work::Check {
                 volume.check_requests = volume.check_requests.saturating_sub(before.check_requests);

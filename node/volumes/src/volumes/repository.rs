@@ -54,7 +54,8 @@ impl Repository {
     /// The target is not contacted yet.
     pub(super) fn of(restic: &Arc<dyn Restic>, home: &Home, volume: &Volume) -> Result<Self, VolumeError> {
         let (location, place) = locate(home, volume);
-        let (key, catalog) = (volume.key.clone(), volume.catalog.clone());
+        let key = volume.key.clone();
+        let catalog = volume.catalog.clone();
         Ok(Self {
             restic: Arc::clone(restic),
             objects: restic.open(&location.ok_or(BackupError::BadLocation)?)?,
@@ -71,7 +72,9 @@ impl Repository {
         key: &str,
         catalog: VolumeCatalog,
     ) -> Self {
-        let (restic, place, key) = (Arc::clone(&core.restic), MARKET.to_owned(), key.to_owned());
+        let restic = Arc::clone(&core.restic);
+        let place = MARKET.to_owned();
+        let key = key.to_owned();
         Self { restic, objects, place, key, catalog, min_serial: core.now().saturating_mul(1_000) }
     }
 
@@ -191,7 +194,8 @@ impl Repository {
         backup: VolumeBackup,
         volume: &Volume,
     ) -> Result<(), VolumeError> {
-        let (files, before) = (self.files().await?, self.catalog.trusted.clone().unwrap_or_default());
+        let files = self.files().await?;
+        let before = self.catalog.trusted.clone().unwrap_or_default();
         let [snapshot] = Vec::from_iter(&files.snapshots - &before.snapshots)[..] else {
             return Err(VolumeError::NotOneSnapshot);
         };

@@ -87,6 +87,7 @@ impl VolumeChange {
 }
 
 fn within(what: &'static str, value: u64, range: RangeInclusive<u64>) -> Result<(), VolumeError> {
-    let (minimum, maximum) = (*range.start(), *range.end());
+    let minimum = *range.start();
+    let maximum = *range.end();
     if range.contains(&value) { Ok(()) } else { Err(VolumeError::OutOfRange { what, minimum, maximum }) }
 }

@@ -52,7 +52,8 @@ impl Transfer<'_> {
             () = session.ended() => Err(Interruption::TargetFailed),
             why = self.watch(order.action, &session) => Err(why),
         };
-        let (finished, sent) = (session.finish().await, session.traffic().written);
+        let finished = session.finish().await;
+        let sent = session.traffic().written;
         self.buyer.core().store.update::<Volume>(self.volume.name.as_bytes(), |volume| {
             volume.unchecked_bytes =
                 volume.unchecked_bytes.saturating_add(if sent > 0 { sent.max(MIN_COUNTED_BYTES) } else { 0 });

@@ -220,7 +220,9 @@ impl Worker {
         repository: &mut Repository,
     ) -> Result<(), VolumeError> {
         let Transfer { volume, holder, .. } = transfer;
-        let (at, began, mark) = (self.records.0.now(), Instant::now(), B64::from(random::<8>()?));
+        let at = self.records.0.now();
+        let began = Instant::now();
+        let mark = B64::from(random::<8>()?);
         let action = if work == Work::Close { Action::LastBackup } else { Action::Backup };
         // A mounted disk need not have the mark of a backup that is older than the mount: that may be another target's.
         let is_known = holder.mounted_at <= volume.catalog.backups.last().map(|backup| backup.at);
@@ -229,7 +231,9 @@ impl Worker {
         let made = async {
             let (done, sent) = transfer.run(order, &repository.objects).await?;
             failpoint::reach(&["volume.backup.sent"]);
-            let (seconds, lease, path) = (began.elapsed().as_secs() + 1, holder.lease, holder.path.clone());
+            let seconds = began.elapsed().as_secs() + 1;
+            let lease = holder.lease;
+            let path = holder.path.clone();
             let backup = VolumeBackup {
                 snapshot: B256::ZERO,
                 mark,

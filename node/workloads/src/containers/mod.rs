@@ -82,7 +82,8 @@ impl Workloads {
         home: &Home,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let (bundles, jobs) = (Bundles::of(home), Jobs::new(stop));
+        let bundles = Bundles::of(home);
+        let jobs = Jobs::new(stop);
         Arc::new(Self { core, buyer, addresses, deployments, bundles, jobs, changing: Mutex::default() })
     }
 
@@ -95,7 +96,8 @@ impl Workloads {
     fn pass(self: &Arc<Self>, stop: &CancellationToken) -> Result<(), EngineError> {
         self.end_unwanted_addresses()?;
         for workload in self.all()? {
-            let (service, stop) = (Arc::clone(self), stop.clone());
+            let service = Arc::clone(self);
+            let stop = stop.clone();
             if !self.end_if_orphaned(&workload.name)? {
                 self.jobs.start(keccak256(&workload.name), service.reconcile(workload, stop));
             }
@@ -141,7 +143,8 @@ impl Workloads {
     }
 
     fn check(&self, new: &NewWorkload, before: Option<&Workload>) -> Result<(), EngineError> {
-        let (name, groups) = (new.template.name.clone(), &new.template.groups);
+        let name = new.template.name.clone();
+        let groups = &new.template.groups;
         let group = groups.values().next().filter(|group| groups.len() == 1 && group.instances.max == 1);
         let machine = &group.ok_or(WorkloadError::NotOneMachine)?.machine;
         let change = PortChange { open: new.ports.clone(), ..PortChange::default() };

@@ -88,8 +88,8 @@ impl Workloads {
     ) -> Result<(), EngineError> {
         let name = &workload.name;
         for &port in &workload.http_ports {
-            let (mut route, domain) =
-                (Route::default(), workload.domains.iter().find(|domain| domain.port == port));
+            let mut route = Route::default();
+            let domain = workload.domains.iter().find(|domain| domain.port == port);
             (route.label, route.lease, route.port) = (route::label(name, port), lease, port);
             (route.domain, route.passthrough) =
                 (domain.map(|it| it.name.clone()), domain.is_some_and(|it| it.passthrough));

@@ -35,14 +35,16 @@ enum Step {
 impl Workloads {
     /// A failure becomes the workload's problem, and is tried again.
     pub(super) async fn reconcile(self: Arc<Self>, workload: Workload, stop: CancellationToken) -> JobEnd {
-        let (mut seen, began) = (workload.observed.clone(), Instant::now());
+        let mut seen = workload.observed.clone();
+        let began = Instant::now();
         let Some(done) = stop.run_until_cancelled(Box::pin(self.observe(&workload, &mut seen))).await else {
             return JobEnd::Done;
         };
         if let Err(error) = &done {
             seen.problem = Some(format!("cannot reach its machine: {error}"));
         }
-        let (phase, took) = (seen.phase, began.elapsed());
+        let phase = seen.phase;
+        let took = began.elapsed();
         if let Err(error) = self.record(&workload, seen) {
             tracing::warn!(workload = workload.name, %error, "cannot record what was seen of a workload");
             return JobEnd::Failed;

@@ -41,7 +41,8 @@ impl Reading {
         let total = ticks.iter().take(8).fold(0_u64, |sum, ticks| sum.saturating_add(*ticks));
         let idle = ticks.iter().skip(3).take(2).fold(0_u64, |sum, ticks| sum.saturating_add(*ticks));
         let kib = |name| line(name)?.trim().strip_suffix(" kB")?.trim().parse::<f64>().ok();
-        let (all, available) = (kib("MemTotal:")?, kib("MemAvailable:")?);
+        let all = kib("MemTotal:")?;
+        let available = kib("MemAvailable:")?;
         let cards = said.lines().filter_map(|line| line.split_once(':'));
         // What goes through WireGuard comes by another card too.
         let cards =
@@ -95,7 +96,8 @@ fn unavailable(why: impl ToString) -> EngineError {
 }
 
 async fn read_counters(mut output: DuplexStream, mut take: impl FnMut(Reading)) -> Result<(), EngineError> {
-    let (mut said, mut buffer) = (String::new(), [0; BUFFER]);
+    let mut said = String::new();
+    let mut buffer = [0; BUFFER];
     loop {
         let length = output.read(&mut buffer).await.map_err(unavailable)?;
         let Some(more) = buffer.get(..length).filter(|more| !more.is_empty()) else { return Ok(()) };

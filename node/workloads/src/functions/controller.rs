@@ -124,7 +124,8 @@ impl Controller {
         listed: &[FunctionReplica],
         is_stuck: bool,
     ) -> Result<Load, EngineError> {
-        let (gateway, mut set) = (Gateway::of(&self.service.buyer, &self.name)?, ReplicaSet::default());
+        let gateway = Gateway::of(&self.service.buyer, &self.name)?;
+        let mut set = ReplicaSet::default();
         (set.concurrency, set.hold_seconds, set.is_stuck) =
             (function.settings.concurrency, function.settings.hold, is_stuck);
         for replica in listed {
@@ -172,10 +173,8 @@ impl Controller {
         };
         let machines: Vec<_> =
             status.machines.iter().filter_map(|it| Some((progress(it)?, it.number))).collect();
-        let (ready, now) = (
-            machines.iter().map(|it| u32::from(it.0 == Progress::Ready)).sum::<u32>(),
-            self.service.core.now(),
-        );
+        let ready = machines.iter().map(|it| u32::from(it.0 == Progress::Ready)).sum::<u32>();
+        let now = self.service.core.now();
         // After a restart, the machines that still run count as just needed.
         let demand = if self.scaler.is_none() { demand.max(ready) } else { demand };
         let scaler = self.scaler.get_or_insert_default();

@@ -33,8 +33,8 @@ impl<'a> Gateway<'a> {
         &FunctionReplica { lease, port, .. }: &FunctionReplica,
         is_paused: bool,
     ) -> Result<Replica, EngineError> {
-        let (mut entry, provider) =
-            (Replica::default(), self.buyer.purchases.running(lease).ok().map(|(_, provider)| provider));
+        let mut entry = Replica::default();
+        let provider = self.buyer.purchases.running(lease).ok().map(|(_, provider)| provider);
         (entry.lease, entry.port, entry.paused) = (lease, port, is_paused || provider.is_none());
         if provider.is_some_and(|provider| provider != self.node) {
             entry.ticket = Some(self.buyer.ports.lasting_ticket(lease, port, self.node).await?.text);

@@ -165,7 +165,8 @@ impl Functions {
     /// A setting is out of range, or its name or domain is in use.
     pub fn check(&self, new: &NewFunction) -> Result<Reading, EngineError> {
         self.core.chain.deployment().require_current()?;
-        let (reading, name) = (new.deployment()?, new.name.clone());
+        let reading = new.deployment()?;
+        let name = new.name.clone();
         self.check_budget(&new.bid.terms, new.budget)?;
         match self.core.store.get::<Deployment>(name.as_bytes())? {
             Some(found) if found.ending => return Err(FunctionError::Ending { name }.into()),
@@ -195,7 +196,8 @@ impl Functions {
     /// As [`Functions::check`]; or the bundle is missing, or the gateway refuses.
     pub async fn deploy(&self, new: NewFunction) -> Result<FunctionStatus, EngineError> {
         let changing = self.changing.lock().await;
-        let (reading, revision) = (self.check(&new)?, B256::from(random::<32>()?));
+        let reading = self.check(&new)?;
+        let revision = B256::from(random::<32>()?);
         if let Some(file) = new.bundle.clone() {
             let bundles = self.bundles.clone();
             // Syncing a large bundle takes seconds.
@@ -255,7 +257,8 @@ impl Functions {
 
     /// The record comes first, so that no crash leaves machines without their function.
     fn store(&self, new: &NewFunction, revision: B256, reading: Reading) -> Result<(), EngineError> {
-        let (store, _writing) = (&self.core.store, self.writing.lock());
+        let store = &self.core.store;
+        let _writing = self.writing.lock();
         let function = Function {
             name: new.name.clone(),
             revision,
@@ -341,7 +344,8 @@ impl Functions {
     }
 
     fn read(&self, name: &str) -> Result<(Function, Status), EngineError> {
-        let (store, _writing) = (&self.core.store, self.writing.lock());
+        let store = &self.core.store;
+        let _writing = self.writing.lock();
         let found = store.get(name.as_bytes())?.zip(self.deployments.pool(name)?);
         Ok(found.ok_or_else(|| FunctionError::Unknown { name: name.to_owned() })?)
     }

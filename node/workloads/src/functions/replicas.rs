@@ -69,12 +69,15 @@ impl Replicas {
     /// Follows the deployment's machines. Returns whether one has become ready.
     pub(super) fn advance(&mut self, function: &Function, status: &Status) -> Result<bool, EngineError> {
         self.enlist(function, status)?;
-        let (all, now, mut has_new) = (self.service.replicas(&function.name)?, status.now, false);
+        let all = self.service.replicas(&function.name)?;
+        let now = status.now;
+        let mut has_new = false;
         // One at a time, and none after the new revision has failed.
         let mut may_update =
             function.failure.is_none() && all.iter().all(|it| it.phase == ReplicaPhase::Ready);
         for mut replica in all {
-            let (lease, before) = (replica.lease, replica.clone());
+            let lease = replica.lease;
+            let before = replica.clone();
             let machine = up(status, lease);
             let is_current = machine.is_some_and(|it| it.is_current);
             self.watches.retain(|of, Watch { revision, .. }| {
@@ -151,8 +154,8 @@ impl Replicas {
     ) -> Result<(), EngineError> {
         let mut added = Invocations::default();
         for before in listed {
-            let (mut replica, seen) =
-                (before.clone(), load.replicas.iter().find(|it| it.lease == before.lease));
+            let mut replica = before.clone();
+            let seen = load.replicas.iter().find(|it| it.lease == before.lease);
             if let Some(seen) = seen {
                 let new = if seen.epoch == replica.counted.0 {
                     seen.counted.since(replica.counted.1)

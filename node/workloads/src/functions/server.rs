@@ -132,8 +132,9 @@ impl Server {
 
     /// Keeps in `last` what it waits for.
     async fn watch(&self, last: &mut Failure) -> Result<(), Fault> {
-        let (mut is_installed, mut login_at, mut earlier) =
-            (self.was_ready, Instant::now(), (!self.was_ready).then_some(0));
+        let mut is_installed = self.was_ready;
+        let mut login_at = Instant::now();
+        let mut earlier = (!self.was_ready).then_some(0);
         while !(is_installed && self.answers().await) {
             if let began = Instant::now()
                 && began >= login_at
@@ -188,8 +189,8 @@ impl Server {
     /// QEMU and Docker accept a connection before anything listens behind them, so only an answer counts. Its status does not.
     async fn answers(&self) -> bool {
         let ask = async {
-            let (mut stream, mut head) =
-                (self.buyer.connections.connect(self.lease, self.port).await.ok()?, [0; 5]);
+            let mut stream = self.buyer.connections.connect(self.lease, self.port).await.ok()?;
+            let mut head = [0; 5];
             stream.write_all(PROBE).await.ok()?;
             stream.flush().await.ok()?;
             stream.read_exact(&mut head).await.ok().map(|_| head)

@@ -41,7 +41,8 @@ pub(super) fn is_local(error: &io::Error) -> bool {
 /// Writes the archive's folder `out` durably into the new folder `into`, and its log into `log`.
 pub(super) fn unpack(archive: impl Read, into: &Path, log: &mut Vec<u8>) -> io::Result<Output> {
     let mut tree = Tree { folders: BTreeSet::from([String::new()]), ..Tree::default() };
-    let (mut long_name, mut long_target) = (Vec::new(), Vec::new());
+    let mut long_name = Vec::new();
+    let mut long_target = Vec::new();
     fs::create_dir(into)?;
     // Raw, because the library would read a long name of any size into memory.
     for entry in Archive::new(archive).entries()?.raw(true) {

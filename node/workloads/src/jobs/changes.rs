@@ -39,7 +39,8 @@ pub(super) fn describe(old: &JobStatus, new: &Job, changed_inputs: &[PathBuf]) -
         );
     }
     if new.revision != old.job.revision {
-        let (running, done) = (old.running, new.progress.done);
+        let running = old.running;
+        let done = new.progress.done;
         lines.extend((running > 0).then(|| format!("{running} running task(s) begin again on new machines")));
         lines.extend((done > 0).then(|| format!("{done} result(s) from before the change stay")));
     }

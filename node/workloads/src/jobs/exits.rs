@@ -44,7 +44,8 @@ pub(super) enum Exit {
 }
 
 pub(super) fn exit_of(scheduler: &Scheduler, lease: &Lease, time: u64, job: &Job) -> Option<Exit> {
-    let (worker, now) = (scheduler.workers().get(&lease.record.lease)?, scheduler.now);
+    let worker = scheduler.workers().get(&lease.record.lease)?;
+    let now = scheduler.now;
     let purchase = &lease.purchase;
     let decline = purchase.declines.last().filter(|_| lease.settled().is_none());
     let cause = purchase.failure.as_deref().or(decline.map(|it| it.detail.as_str()));

@@ -18,7 +18,9 @@ pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 /// Copies all of `from`, and returns its hash and size.
 pub(super) fn copy_hashing(mut from: impl Read, mut to: impl Write) -> io::Result<Blob> {
-    let (mut hash, mut bytes, mut buffer) = (Context::new(&SHA256), 0, vec![0; CHUNK_BYTES]);
+    let mut hash = Context::new(&SHA256);
+    let mut bytes = 0;
+    let mut buffer = vec![0; CHUNK_BYTES];
     while let count @ 1.. = from.read(&mut buffer)? {
         hash.update(&buffer[..count]);
         to.write_all(&buffer[..count])?;

@@ -66,10 +66,12 @@ impl Loaded {
         stop: CancellationToken,
     ) -> Result<Self, EngineError> {
         let tasks = store.jobs().tasks(&job, 0, u32::MAX)?;
-        let (files, results) = (Files::of(home, &job), Results::new(&job.out, job.id, &tasks));
+        let files = Files::of(home, &job);
+        let results = Results::new(&job.out, job.id, &tasks);
         let tally = Tally::new(job.limits, job.progress.clone(), tasks);
         let scheduler = Mutex::new(Scheduler::new(tally, u32::from_be_bytes(random()?)));
-        let (store, loaded_at) = (store.clone(), Instant::now());
+        let store = store.clone();
+        let loaded_at = Instant::now();
         let loaded = Self {
             job,
             files,
@@ -131,7 +133,8 @@ impl Loaded {
             if self.stop.is_cancelled() {
                 return Err(JobError::Reloading.into());
             }
-            let (limits, progress) = (scheduler.tally.limits, scheduler.tally.progress.clone());
+            let limits = scheduler.tally.limits;
+            let progress = scheduler.tally.progress.clone();
             let value = work(scheduler);
             let stored = (machines.is_empty() && limits == scheduler.tally.limits).then_some(progress);
             self.commit(scheduler, stored, machines).inspect_err(|_| self.stop.cancel()).map(|()| value)
@@ -151,7 +154,8 @@ impl Loaded {
         machines: &[JobMachine],
     ) -> Result<(), EngineError> {
         loop {
-            let (changed, tally) = (scheduler.take_changed(), &mut scheduler.tally);
+            let changed = scheduler.take_changed();
+            let tally = &mut scheduler.tally;
             if changed.is_empty() && stored.as_ref() == Some(&tally.progress) {
                 return Ok(());
             }

@@ -73,14 +73,16 @@ impl BatchJobs {
         if self.store().find::<Job>(new.name.as_bytes())?.is_some() {
             return Err(JobError::Exists { name: new.name }.into());
         }
-        let (buyer, bundle) = (Arc::clone(&self.buyer), new.bundle.clone());
+        let buyer = Arc::clone(&self.buyer);
+        let bundle = new.bundle.clone();
         let (job, tasks) = reconciler::blocking(move || new.checked(&buyer)).await?;
         // Each bid has its offer's price, by which the daily budget then judges it.
         let mut bid = renter::bid_of(&job);
         (bid.terms.max_rate, bid.terms.min_bond) = (1, None);
         self.buyer.bids.check_bid(&bid).await?;
         self.check_folder(&job)?;
-        let (buyer, status) = (Arc::clone(&self.buyer), self.views().status(job.clone())?);
+        let buyer = Arc::clone(&self.buyer);
+        let status = self.views().status(job.clone())?;
         let create = move || {
             let files = Files::of(buyer.home(), &job);
             fs::create_dir_all(&job.out).map_err(JobError::at(&job.out))?;
@@ -139,7 +141,8 @@ impl BatchJobs {
     async fn resume(&self, new: Job, upload: Option<String>, skip_failed: bool) -> Result<(), EngineError> {
         let name = new.name.clone();
         let limits = new.limits;
-        let (buyer, reconciler) = (Arc::clone(&self.buyer), Arc::clone(&self.reconciler));
+        let buyer = Arc::clone(&self.buyer);
+        let reconciler = Arc::clone(&self.reconciler);
         reconciler::blocking(move || {
             let files = Files::of(buyer.home(), &new);
             let next = upload.map(|upload| bundle::renewed(buyer.home(), &files, &upload)).transpose()?;
@@ -150,7 +153,8 @@ impl BatchJobs {
             retry::record(&buyer.core().store, new)
         })
         .await?;
-        let (loaded, buyer) = (self.reconciler.load(&name).await?, Arc::clone(&self.buyer));
+        let loaded = self.reconciler.load(&name).await?;
+        let buyer = Arc::clone(&self.buyer);
         reconciler::blocking(move || {
             loaded.change(|scheduler| {
                 loaded.prepare(&mut scheduler.tally)?;
@@ -171,7 +175,8 @@ impl BatchJobs {
             return Err(JobError::StillRuns { name: name.to_owned() }.into());
         }
         self.reconciler.put_away(name).await?;
-        let (buyer, job) = (Arc::clone(&self.buyer), status.job.clone());
+        let buyer = Arc::clone(&self.buyer);
+        let job = status.job.clone();
         reconciler::blocking(move || {
             let files = Files::of(buyer.home(), &job);
             results::remove(&files.0).map_err(JobError::at(&files.0))?;

@@ -54,7 +54,8 @@ pub struct NewJob {
 }
 
 fn within(what: &'static str, value: u64, range: RangeInclusive<u64>) -> Result<(), JobError> {
-    let (minimum, maximum) = (*range.start(), *range.end());
+    let minimum = *range.start();
+    let maximum = *range.end();
     range.contains(&value).then_some(()).ok_or(JobError::OutOfRange { what, minimum, maximum })
 }
 
@@ -116,7 +117,8 @@ fn tasks_of(
     command: &JobCommand,
     ordered: Vec<NewTask>,
 ) -> Result<Vec<JobTask>, JobError> {
-    let (mut names, mut tasks) = (HashSet::new(), Vec::new());
+    let mut names = HashSet::new();
+    let mut tasks = Vec::new();
     for (number, (name, input, parameters)) in (0..).zip(ordered) {
         if !names.insert(name.clone()) {
             return Err(JobError::RepeatedTask { name });
@@ -142,8 +144,9 @@ fn results_folder(home: &Home, out: &Path) -> io::Result<PathBuf> {
 impl NewJob {
     /// Its records, if nothing on this host speaks against it. It writes nothing.
     pub(super) fn checked(self, buyer: &Buyer) -> Result<(Job, Vec<JobTask>), EngineError> {
-        let (home, created_at, last_restore) =
-            (buyer.home(), buyer.core().now(), buyer.funding.last_restore()?);
+        let home = buyer.home();
+        let created_at = buyer.core().now();
+        let last_restore = buyer.funding.last_restore()?;
         let Self { name, command, out, bid, bundle, shared, limits, tasks: ordered } = self;
         let is_plain = name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         if !is_plain || name.len() > 40 || !name.starts_with(char::is_alphabetic) {
@@ -172,8 +175,8 @@ impl NewJob {
         policy.labels =
             given.labels.into_iter().chain([(LABEL.to_owned(), name.clone())]).collect::<Labels>();
         terms.valid_for = BID_LIFE;
-        let (progress, has_bundle) =
-            (JobProgress { tasks: count, ..JobProgress::default() }, bundle.is_some());
+        let progress = JobProgress { tasks: count, ..JobProgress::default() };
+        let has_bundle = bundle.is_some();
         Ok((
             Job {
                 name,

@@ -48,7 +48,8 @@ impl Pool {
 
     /// Returns whether the job still runs or has a lease.
     pub(super) async fn pass(&mut self) -> Result<bool, EngineError> {
-        let (buyer, loaded) = (Arc::clone(&self.buyer), Arc::clone(&self.loaded));
+        let buyer = Arc::clone(&self.buyer);
+        let loaded = Arc::clone(&self.loaded);
         self.bring_back()?;
         let leases = self.observe()?;
         if !loaded.with(|it| it.tally.progress.is_running()) {
@@ -103,7 +104,8 @@ impl Pool {
 
     /// Brings the scheduler's machines and the leases into line, and returns the leases that are not over.
     fn observe(&mut self) -> Result<Vec<Lease>, EngineError> {
-        let (loaded, time) = (Arc::clone(&self.loaded), self.buyer.core().now());
+        let loaded = Arc::clone(&self.loaded);
+        let time = self.buyer.core().now();
         let (mut leases, unposted) = leases::of_job(self.buyer.core(), loaded.job.id)?;
         // All before the first session, which must wait for what the others have.
         for lease in leases.iter().filter(|it| it.is_open()) {
@@ -239,7 +241,8 @@ fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, o
         up().find(|it| is_outdone(it.record.provider, it.cost.rate, it.record.slots))
             .map(|it| it.record.lease)
     };
-    let (now, mean) = (scheduler.now, scheduler.tally.durations().mean().unwrap_or(0));
+    let now = scheduler.now;
+    let mean = scheduler.tally.durations().mean().unwrap_or(0);
     let needed = |worker: &Worker| worker.time_needed(now, mean) / 1_000 + DELIVERY_MARGIN;
     // The tasks that run come first.
     for lease in leases {

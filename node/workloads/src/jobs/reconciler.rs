@@ -38,7 +38,8 @@ pub(super) async fn blocking<T: Send + 'static>(
 
 impl Reconciler {
     pub(super) fn new(buyer: Arc<Buyer>, stop: CancellationToken) -> Arc<Self> {
-        let (passes, locks) = (Jobs::new(stop.clone()), LeaseLocks::default());
+        let passes = Jobs::new(stop.clone());
+        let locks = LeaseLocks::default();
         Arc::new(Self { buyer, stop, passes, locks, loaded: Mutex::default(), pools: Mutex::default() })
     }
 
@@ -49,8 +50,8 @@ impl Reconciler {
     }
 
     fn due(&self) -> Result<BTreeSet<String>, EngineError> {
-        let (store, mut names) =
-            (&self.buyer.core().store, self.loaded.lock().keys().cloned().collect::<BTreeSet<_>>());
+        let store = &self.buyer.core().store;
+        let mut names = self.loaded.lock().keys().cloned().collect::<BTreeSet<_>>();
         for job in store.all::<Job>()? {
             if !job.progress.is_paused() || store.all::<JobMachine>()?.iter().any(|it| it.job == job.id) {
                 names.insert(job.name);
@@ -91,7 +92,8 @@ impl Reconciler {
             return Ok(loaded);
         }
         self.unload(name);
-        let (buyer, stop) = (Arc::clone(&self.buyer), self.stop.child_token());
+        let buyer = Arc::clone(&self.buyer);
+        let stop = self.stop.child_token();
         let job = buyer
             .core()
             .store

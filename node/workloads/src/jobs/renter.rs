@@ -164,7 +164,8 @@ impl<'a> Renter<'a> {
     pub(super) fn offers(&self, leases: &[Lease]) -> Result<Vec<Candidate>, EngineError> {
         let Job { terms, command, .. } = self.job;
         let candidates = self.quotes()?.into_iter().filter_map(|quote| {
-            let (provider, unit) = (quote.offer.order.provider, quote.offer.order.unit);
+            let provider = quote.offer.order.provider;
+            let unit = quote.offer.order.unit;
             // Tasks would share the GPUs.
             let slots =
                 if terms.unit.gpus > 0 { 1 } else { sizing::slots(command, &unit.checked_mul(terms.units)?) };

@@ -91,7 +91,8 @@ impl Scheduler {
     pub(super) fn connect(&mut self, lease: B256, has: &[AttemptId]) {
         self.withdraw(lease, true, |attempt| !has.contains(&attempt.id));
         let Some(worker) = self.workers.get_mut(&lease) else { return };
-        let (is_inherited, mut adopted) = (std::mem::take(&mut worker.is_inherited), Vec::new());
+        let is_inherited = std::mem::take(&mut worker.is_inherited);
+        let mut adopted = Vec::new();
         (worker.drops, worker.last_error) = (Vec::new(), None);
         for &id in has {
             let is_wanted = self.tally.wants(id.task(), worker.provider)
@@ -196,13 +197,15 @@ impl Scheduler {
 
     /// Marks overdue runs, and takes back tasks that would start sooner elsewhere. `offering` are the providers with fitting offers.
     pub(super) fn sweep(&mut self, offering: BTreeSet<Address>) {
-        let (now, durations) = (self.now, self.tally.durations());
+        let now = self.now;
+        let durations = self.tally.durations();
         let usable = || self.workers.values().filter(|it| it.is_usable(now));
         let is_starved = self.queue.len() == 0 && usable().any(|it| it.is_ready && it.free_slots() > 0);
         self.available =
             usable().map(|it| it.provider).chain(offering).filter(|it| !self.tally.avoids(*it)).collect();
         let limit = durations.mean().map_or(u64::MAX, |_| 2 * durations.longest + OVERDUE_MARGIN);
-        let (mut changed, mut blocked) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut blocked = Vec::new();
         for worker in self.workers.values_mut() {
             let is_silent = worker.is_silent(now);
             for attempt in &mut worker.attempts {
@@ -255,7 +258,8 @@ impl Scheduler {
 
     /// Ends the attempts of a task that would not count, and queues it if it needs another.
     fn place(&mut self, number: u32) {
-        let (mut exclusions, mut is_covered) = (Exclusions::default(), false);
+        let mut exclusions = Exclusions::default();
+        let mut is_covered = false;
         for lease in self.running.get(&number).cloned().unwrap_or_default() {
             let Some(worker) = self.workers.get(&lease).filter(|it| self.tally.wants(number, it.provider))
             else {

@@ -56,7 +56,9 @@ fn unit_cost(scheduler: &Scheduler, provider: Address, rate: u64, slots: u32) ->
 
 /// The offer to bid for next, if the job needs another machine.
 pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> Option<&'a mut Candidate> {
-    let (workers, queue, available) = (scheduler.workers(), scheduler.queue(), scheduler.available());
+    let workers = scheduler.workers();
+    let queue = scheduler.queue();
+    let available = scheduler.available();
     let deferred =
         offers.iter().filter(|it| it.is_deferred).map(|it| (it.machines as usize, it.slots as usize));
     let (coming, coming_slots) =
@@ -72,7 +74,8 @@ pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> 
     let mut counts = BTreeMap::<Address, u32>::new();
     workers.values().for_each(|worker| *counts.entry(worker.provider).or_default() += 1);
     let ranked = offers.iter_mut().filter(|it| it.machines > 0 && !it.is_deferred).filter_map(|offer| {
-        let (provider, count) = (offer.provider, counts.get(&offer.provider).copied().unwrap_or(0));
+        let provider = offer.provider;
+        let count = counts.get(&offer.provider).copied().unwrap_or(0);
         let is_needed = stranded.iter().filter(|(group, _)| group.allow(provider, available)).count();
         let tasks: usize =
             queue.groups().filter(|(group, _)| group.allow(provider, available)).map(|it| it.1).sum();

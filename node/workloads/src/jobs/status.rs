@@ -60,7 +60,8 @@ impl JobViews<'_> {
 
     /// Adds what happens now to a record.
     pub fn status(&self, job: Job) -> Result<JobStatus, EngineError> {
-        let (core, loaded) = (self.buyer.core(), self.reconciler.get(&job.name));
+        let core = self.buyer.core();
+        let loaded = self.reconciler.get(&job.name);
         let (leases, _) = leases::of_job(core, job.id)?;
         // Its last lease may have ended since it was read.
         let job = if leases.is_empty() { core.store.find(job.name.as_bytes())?.unwrap_or(job) } else { job };
@@ -101,7 +102,8 @@ impl JobViews<'_> {
         limit: usize,
         select: impl Fn(JobTask, bool) -> Option<T>,
     ) -> Result<Vec<T>, EngineError> {
-        let (job, mut found) = (self.job(name)?, Vec::new());
+        let job = self.job(name)?;
+        let mut found = Vec::new();
         let started =
             self.reconciler.get(name).map(|loaded| loaded.with(|it| it.started())).unwrap_or_default();
         for first in (first..job.progress.tasks).step_by(PAGE as usize) {

@@ -105,7 +105,8 @@ impl Tally {
 
     /// Counts a run that has failed.
     pub(super) fn fail(&mut self, number: u32, run: TaskRun, why: String) {
-        let (retries, task) = (self.limits.retries, self.change(number));
+        let retries = self.limits.retries;
+        let task = self.change(number);
         task.failures.push(run.provider);
         (task.last, task.problem) = (Some(run), Some(why.clone()));
         if task.failures.len() > retries.into() {
@@ -137,7 +138,8 @@ impl Tally {
     /// Counts a run that has succeeded. Its output is the result, unless another provider has to confirm it first.
     pub(super) fn succeed(&mut self, number: u32, run: TaskRun, Output { digest, entries }: Output) {
         self.credit(&run);
-        let (is_sampled, task) = (self.sample(number, run.provider), self.change(number));
+        let is_sampled = self.sample(number, run.provider);
+        let task = self.change(number);
         (task.last, task.problem) = (Some(run), None);
         if is_sampled {
             let is_confirmed = task.votes.iter().any(|vote| vote.1 == digest);
@@ -213,7 +215,8 @@ impl Tally {
 
     /// Whether an output needs a confirmation. Each provider's first one does.
     fn sample(&mut self, number: u32, provider: Address) -> bool {
-        let (task, standing) = (&self.tasks[number as usize], self.providers.entry(provider).or_default());
+        let task = &self.tasks[number as usize];
+        let standing = self.providers.entry(provider).or_default();
         let is_drawn = || {
             let [a, b, c, d, ..] = keccak256([task.job, number.into()].map(u64::to_be_bytes).concat()).0;
             u32::from_be_bytes([a, b, c, d]) % 10_000 < u32::from(self.limits.verify_bps)

@@ -67,7 +67,8 @@ impl Destination<'_> {
 
     async fn until_packed(&self, expected: &Expected) -> Result<Packed, Fault> {
         let (_, digest) = expected.head.image.rsplit_once('@').unwrap_or_default();
-        let (image, disk_gib) = (digest.to_owned(), expected.head.disk_gib);
+        let image = digest.to_owned();
+        let disk_gib = expected.head.disk_gib;
         let request = MoveRequest::Pack { order: self.order, image, disk_gib };
         loop {
             match self.ask(&request).await?.0 {
@@ -110,7 +111,8 @@ async fn read_block(stream: &mut TunnelStream) -> io::Result<Vec<u8>> {
     if length == 0 || length > MOVE_BLOCK_BYTES {
         return Err(io::Error::other("it ends early"));
     }
-    let (mut wanted, mut block) = ([0; 32], vec![0; length]);
+    let mut wanted = [0; 32];
+    let mut block = vec![0; length];
     stream.read_exact(&mut wanted).await?;
     stream.read_exact(&mut block).await?;
     if digest(&SHA256, &block).as_ref() == wanted {

@@ -277,7 +277,8 @@ impl Source<'_> {
         stream: &mut TunnelStream,
     ) -> io::Result<()> {
         write_message(stream, &MoveAnswer::Noted).await?;
-        let (mut content, mut block) = (parcel.content.take(parcel.bytes), Vec::new());
+        let mut content = parcel.content.take(parcel.bytes);
+        let mut block = Vec::new();
         let line = self.progress.line(order.from);
         loop {
             block.clear();

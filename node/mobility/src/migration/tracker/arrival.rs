@@ -26,7 +26,8 @@ fn left_open(
     new: &Purchase,
     find: impl Fn(B256) -> Result<Option<Purchase>, StoreError>,
 ) -> Result<Vec<Purchase>, StoreError> {
-    let (mut open, mut next) = (Vec::new(), new.manifest.migrate_from);
+    let mut open = Vec::new();
+    let mut next = new.manifest.migrate_from;
     // An id is a digest of a bid that names its predecessor, so there is no cycle.
     while let Some(old) = next.map(&find).transpose()?.flatten() {
         next = old.manifest.migrate_from;

@@ -67,7 +67,7 @@ impl<'a> Tracker<'a> {
 
     /// Tells the providers of machines that move, and closes the leases that these have left. `open` are the purchases with
     /// what the chain has said of them.
-    pub(crate) fn tend_moves(
+    pub(crate) fn advance_migrations(
         &self,
         shared: &Arc<Buyer>,
         open: &[(Purchase, Option<ChainLease>)],

@@ -71,7 +71,8 @@ impl Tracker<'_> {
         let Some(source) = purchase.source.as_ref().filter(|source| !source.publish.is_empty()) else {
             return Ok(());
         };
-        let (id, mut outcomes) = (purchase.id, Vec::new());
+        let id = purchase.id;
+        let mut outcomes = Vec::new();
         if self.buyer.purchases.started(id).await.is_err() {
             // It is not billed yet: the next poll comes back here.
             return Ok(());

@@ -74,7 +74,8 @@ impl Fake {
 
     /// The contract's settle. Says who could not pay, if one could not; a late one is refused by its own rule.
     pub(super) fn settle(&mut self, promise: &Promise) -> Result<(), Short> {
-        let (buyer, budget) = (promise.bid.order.buyer, promise.bid.order.budget());
+        let buyer = promise.bid.order.buyer;
+        let budget = promise.bid.order.budget();
         let bond = promise.accept.order.bond();
         let head = self.head();
         if head.time > promise.accept.order.settle_by || head.leases.contains_key(&promise.id) {

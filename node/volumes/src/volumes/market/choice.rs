@@ -57,8 +57,8 @@ pub(super) fn choose(
     let found: Vec<_> = found.filter(|(_, catalog)| catalog.id == own.id).collect();
     let newest = found.iter().map(|(_, it)| it).chain([own]).max_by_key(|it| it.serial).unwrap_or(own);
     let best = found.iter().max_by_key(|(commit, catalog)| {
-        let (is_complete, has_any) =
-            (is_complete(commit), catalog.backups.iter().any(|it| holds(commit, it)));
+        let is_complete = is_complete(commit);
+        let has_any = catalog.backups.iter().any(|it| holds(commit, it));
         (is_complete && holds_newest(commit, newest), is_complete && has_any, has_any, catalog.serial)
     });
     let (commit, VolumeCatalog { mut backups, trusted, .. }) =

@@ -33,7 +33,8 @@ pub(super) async fn to_market(
         return Ok(true);
     }
     let mut old = Repository::of(&buyer.core().restic, buyer.home(), volume)?;
-    let (is_readable, serial) = (old.refresh().await, poll.newest_serial(volume.catalog.id));
+    let is_readable = old.refresh().await;
+    let serial = poll.newest_serial(volume.catalog.id);
     // A restored home may not know that the backups have moved.
     if serial > old.catalog.serial || (serial == old.catalog.serial && is_readable.is_err()) {
         return switch(records, &volume.name, &old.catalog);
@@ -66,7 +67,8 @@ pub(super) async fn from_market(
     poll: &Poll,
 ) -> Result<bool, VolumeError> {
     let deadline = Instant::now() + SLICE;
-    let (volume, state) = (records.get(name)?, poll.mirror.state());
+    let volume = records.get(name)?;
+    let state = poll.mirror.state();
     let Some(target) = volume.next_target.clone() else { return Ok(true) };
     if !poll.is_whole(&volume.catalog) {
         return Err(VolumeError::CopiesLost);

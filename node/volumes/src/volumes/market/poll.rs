@@ -67,13 +67,16 @@ impl Poll {
     /// `None` for a volume without storage.
     pub(crate) async fn begin(buyer: &Buyer, volume: &Volume) -> Result<Option<Self>, VolumeError> {
         let Some(plan) = volume.plan() else { return Ok(None) };
-        let (key, mut active) = (keys::commit_key(buyer.home())?, copies::of(buyer.core(), volume)?);
+        let key = keys::commit_key(buyer.home())?;
+        let mut active = copies::of(buyer.core(), volume)?;
         active.retain(|copy| copy.paid_until.is_some());
         // Reads go to the first that has a file.
         active.sort_by_key(|copy| !copy.is_current());
         let opened =
             active.iter().map(|copy| timeout(OPEN_LIMIT, open(buyer, &key, volume.catalog.id, &copy.record)));
-        let (mut replicas, mut receipts, mut silent) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        let mut replicas = Vec::new();
+        let mut receipts = BTreeMap::new();
+        let mut silent = BTreeMap::new();
         for (copy, outcome) in active.iter().zip(join_all(opened).await) {
             match outcome
                 .unwrap_or_else(|_| Err(BackupError::Provider { why: "it does not answer".into() }.into()))
@@ -189,7 +192,8 @@ impl Poll {
             let error = self.why_failed(copy.lease);
             copy.is_current = false;
             if let Some(replica) = self.mirror.replicas().iter().find(|it| it.id == copy.lease) {
-                let (found, commit) = (replica.findings(), replica.commit().unwrap_or_default());
+                let found = replica.findings();
+                let commit = replica.commit().unwrap_or_default();
                 copy.is_current = is_on_market && !found.has_lost && holds_newest(&commit, &volume.catalog);
                 (copy.serial, copy.has_lost, copy.corrupt) =
                     (copy.serial.max(catalog_of(&commit).serial), found.has_lost, found.corrupt);

@@ -50,8 +50,8 @@ impl Recovery {
     /// The storage leases that no volume lists.
     pub(crate) fn unclaimed(&self) -> Result<Vec<B256>, VolumeError> {
         // In this order, because a volume lists a bid before it is stored.
-        let (purchases, volumes) =
-            (self.records.0.store.all_where(Purchase::is_storage)?, self.records.0.store.all::<Volume>()?);
+        let purchases = self.records.0.store.all_where(Purchase::is_storage)?;
+        let volumes = self.records.0.store.all::<Volume>()?;
         let open = purchases.iter().filter(|it| it.is_open() && it.ending.is_none());
         let is_listed =
             |lease: &B256| volumes.iter().flat_map(|it| &it.storage.copies).any(|copy| copy.lease == *lease);
@@ -60,7 +60,8 @@ impl Recovery {
 
     /// Adds such a lease to the volume that its commit names. One that was never filled is closed.
     pub(crate) async fn claim(&self, lease: B256, locks: &LeaseLocks) -> Result<(), VolumeError> {
-        let (store, remote) = (&self.records.0.store, connect(&self.buyer, lease).await?);
+        let store = &self.records.0.store;
+        let remote = connect(&self.buyer, lease).await?;
         let commit = keys::commit_key(self.buyer.home())?.read(&remote).await?;
         match commit.and_then(|it| Some((Settings::of(&it)?, catalog_of(&it)))) {
             Some((settings, catalog)) => {

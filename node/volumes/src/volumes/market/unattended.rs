@@ -52,8 +52,8 @@ impl Unattended<'_> {
         repository: &mut Repository,
     ) -> Result<(), VolumeError> {
         let Some((lease, path)) = repository.catalog.unattended.clone() else { return Ok(()) };
-        let (mirror, secret) =
-            (&self.poll.mirror, keys::receipt_secret(self.buyer.home(), volume.catalog.id, lease)?);
+        let mirror = &self.poll.mirror;
+        let secret = keys::receipt_secret(self.buyer.home(), volume.catalog.id, lease)?;
         let chain_of = |it: &Replica| {
             continuation(
                 &repository.catalog,
@@ -98,7 +98,8 @@ impl Unattended<'_> {
         chain: &[Receipt<'_>],
         catalog: &VolumeCatalog,
     ) -> Option<u64> {
-        let (mirror, mut new) = (&self.poll.mirror, replica.files());
+        let mirror = &self.poll.mirror;
+        let mut new = replica.files();
         let mut state = mirror.state();
         // The snapshots of an interrupted backup.
         state.files.retain(|(kind, id), _| {
@@ -125,7 +126,8 @@ impl Unattended<'_> {
 
     /// Lets the providers in to the volume's machine, and tells them when the next backup is due; or that none is.
     pub(super) async fn schedule(&self, volume: &Volume) -> Result<(), VolumeError> {
-        let (core, mirror) = (&self.records.0, &self.poll.mirror);
+        let core = &self.records.0;
+        let mirror = &self.poll.mirror;
         let state = mirror.state();
         let replicas: Vec<_> = mirror
             .replicas()

@@ -123,7 +123,9 @@ impl Upkeep<'_> {
 
     /// Samples, repairs, rents and ends copies, and records the outcome.
     pub(crate) async fn finish(&self, name: &str, mut poll: Option<Poll>) -> Result<(), VolumeError> {
-        let (core, before, mut is_done) = (&self.records.0, self.records.get(name)?, Ok(true));
+        let core = &self.records.0;
+        let before = self.records.get(name)?;
+        let mut is_done = Ok(true);
         if let Some(poll) = &mut poll {
             is_done = Box::pin(self.maintain(&before, poll)).await;
             self.records.update(name, |volume| poll.record(volume, core.now()))?;

@@ -101,7 +101,8 @@ impl<'a> Receiver<'a> {
         archive: Blob,
     ) -> Result<(), Failure> {
         let Loaded { job, results, .. } = self.loaded;
-        let (staged, local) = (results.stage(u64::from_be_bytes(random()?)), JobError::at(&job.out));
+        let staged = results.stage(u64::from_be_bytes(random()?));
+        let local = JobError::at(&job.out);
         let file = File::create(staged.archive()).await.map_err(&local)?;
         limiting_tries(self.loaded, self.lease, Direction::Download, self.download(archive, Some(file)))
             .await?;
@@ -148,12 +149,14 @@ impl<'a> Receiver<'a> {
 
     /// Reads an archive into a file, or discards it.
     async fn download(&mut self, archive: Blob, mut file: Option<File>) -> Result<(), Failure> {
-        let (job, mut left) = (&self.loaded.job, archive.bytes);
+        let job = &self.loaded.job;
+        let mut left = archive.bytes;
         if left > max_archive_bytes(&job.command) {
             return Err(malformed());
         }
-        let (mut hash, mut buffer, local) =
-            (Context::new(&SHA256), vec![0; CHUNK_BYTES], JobError::at(&job.out));
+        let mut hash = Context::new(&SHA256);
+        let mut buffer = vec![0; CHUNK_BYTES];
+        let local = JobError::at(&job.out);
         while left > 0 {
             let chunk = &mut buffer[..usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES)];
             left -= within(READ_LIMIT, self.stream.read_exact(chunk)).await? as u64;

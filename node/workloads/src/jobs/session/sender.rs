@@ -54,7 +54,8 @@ impl<'a> Sender<'a> {
     }
 
     pub(super) async fn prepare(&mut self) -> Result<(), Failure> {
-        let (path, mut bundle) = (self.loaded.files.bundle(), None);
+        let path = self.loaded.files.bundle();
+        let mut bundle = None;
         if self.loaded.job.has_bundle {
             let blob = *self.loaded.bundle.get_or_try_init(|| hash(&path)).await?;
             self.put(&path, *bundle.insert(blob)).await?;
