@@ -51,12 +51,13 @@ pub fn check_leases(core: &Core, is_own: impl Fn(&Purchase) -> bool) -> Result<V
     let mut providers = Vec::new();
     let mut losses = Vec::new();
     for lease in core.store.leases_since(now.saturating_sub(Fault::Failed.seconds()))? {
-        let member = Member::read(core, lease.id, ())?.filter(|it| is_own(&it.purchase));
-        let Some((member, why)) = member.as_ref().and_then(|it| Some((it, it.failure()?))) else { continue };
-        let at = lease.end.map_or(now, |end| end.at);
-        let loss = Loss { lease: lease.id, at, why: why.to_owned(), failures: 1, restore: false };
+        let Some(purchase) = core.store.find(lease.id.as_slice())?.filter(&is_own) else { continue };
+        let at = lease.end.as_ref().map_or(now, |end| end.at);
+        let member = Member::new(core, (), purchase, Some(lease));
+        let Some(why) = member.failure() else { continue };
+        let loss = Loss { lease: member.purchase.id, at, why: why.to_owned(), failures: 1, restore: false };
         losses.push((member.purchase.settled_at, loss));
-        providers.push(lease.view.provider);
+        providers.extend(member.settled().map(|view| view.provider));
     }
     last_of_row(losses).iter().try_for_each(|loss| check(loss, now))?;
     Ok(providers)

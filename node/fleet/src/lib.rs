@@ -18,7 +18,7 @@ mod top_up;
 
 use alloy_primitives::B256;
 use sublet_buyer::{Buyer, NewBid};
-use sublet_core::{EngineError, ledger::Allowance, relay::min_top_up};
+use sublet_core::{EngineError, ledger::{Allowance, price}, relay::min_top_up};
 use sublet_store::Purchase;
 
 pub use self::{
@@ -139,7 +139,7 @@ impl<'a, P: Policy> Fleet<'a, P> {
             paid =
                 token.iter().try_for_each(check).and_then(|()| self.policy.spend(&member, seconds, is_early));
             if paid.is_ok() {
-                return buyer.funding.grant(lease, u128::from(view.rate) * u128::from(seconds), top_up.ahead);
+                return buyer.funding.grant(lease, price(view.rate, seconds.into()), top_up.ahead);
             }
         }
         paid

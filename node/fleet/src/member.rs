@@ -45,6 +45,10 @@ fn is_open(purchase: &Purchase, lease: Option<&ChainLease>) -> bool {
     purchase.is_open() && purchase.ending.is_none() && !has_ended
 }
 
+fn settled(lease: Option<&ChainLease>) -> Option<&LeaseView> {
+    lease.map(|lease| &lease.view).filter(|view| view.state != LeaseState::None)
+}
+
 fn state_of(purchase: &Purchase, lease: Option<&ChainLease>, has_run_out: bool) -> State {
     match purchase.phase {
         _ if has_run_out || !is_open(purchase, lease) => State::Leaving,
@@ -60,12 +64,15 @@ impl<R> Member<R> {
         let Some(purchase) = core.store.find::<Purchase>(id.as_slice())? else { return Ok(None) };
         // Second, so that a purchase that is over comes with the end of its lease.
         let lease = core.store.find::<ChainLease>(id.as_slice())?;
-        let view = lease.as_ref().map(|lease| &lease.view).filter(|view| view.state != LeaseState::None);
-        let has_run_out =
-            view.is_some_and(|it| (1..core.seen.watched_until()).contains(&it.funded_until.into()));
+        Ok(Some(Self::new(core, record, purchase, lease)))
+    }
+
+    pub(crate) fn new(core: &Core, record: R, purchase: Purchase, lease: Option<ChainLease>) -> Self {
+        let has_run_out = settled(lease.as_ref())
+            .is_some_and(|it| (1..core.seen.watched_until()).contains(&it.funded_until.into()));
         let state = state_of(&purchase, lease.as_ref(), has_run_out);
         let cost = core.ledger.cost(&purchase, lease.as_ref());
-        Ok(Some(Self { record, purchase, lease, state, has_run_out, cost }))
+        Self { record, purchase, lease, state, has_run_out, cost }
     }
 
     /// Whether neither side has ended it. One whose funds have run out is open until somebody does.
@@ -73,10 +80,14 @@ impl<R> Member<R> {
         is_open(&self.purchase, self.lease.as_ref())
     }
 
+    /// Why its lease has ended, if it has.
+    pub fn end_reason(&self) -> Option<EndReason> {
+        self.lease.as_ref().and_then(|it| it.end.as_ref().map(|end| end.reason).or(it.view.reason))
+    }
+
     /// Why it has failed, if this node has given up on its machine, or its provider on the lease.
     pub fn failure(&self) -> Option<&str> {
-        let lease = self.lease.as_ref().filter(|_| self.purchase.ending.is_none());
-        let reason = lease.and_then(|it| it.end.as_ref().map(|end| end.reason).or(it.view.reason));
+        let reason = self.end_reason().filter(|_| self.purchase.ending.is_none());
         let is_given_up = matches!(reason, Some(EndReason::Aborted | EndReason::ProviderClosed));
         self.purchase.failure.as_deref().or(is_given_up.then_some("its provider has given it up"))
     }
@@ -88,7 +99,7 @@ impl<R> Member<R> {
 
     /// Its lease, once that is settled.
     pub fn settled(&self) -> Option<&LeaseView> {
-        self.lease.as_ref().map(|lease| &lease.view).filter(|view| view.state != LeaseState::None)
+        settled(self.lease.as_ref())
     }
 
     /// Its lease, while that is billed.

@@ -207,7 +207,7 @@ pub(super) fn decide(deployment: &Deployment, machines: &[Seen]) -> Vec<Step> {
     steps
 }
 
-/// A look at one group.
+/// The observed state of one group.
 struct Pass<'a> {
     deployment: &'a Deployment,
     machines: &'a [Seen],
@@ -276,13 +276,13 @@ impl Pass<'_> {
     /// Whether all groups that this one waits for have what they are to have at least. A machine that has finished counts.
     fn others_are_up(&self) -> bool {
         self.group.after.iter().all(|other| {
-            let least = wanted(self.deployment, other).min(
+            let minimum = wanted(self.deployment, other).min(
                 self.deployment.template.groups.get(other).map_or(0, |group| group.instances.min.max(1)),
             );
             let up =
                 self.machines.iter().filter(|machine| machine.group == *other && machine.state == State::Up);
             let there = up.count().saturating_add(finished(self.deployment, other).len());
-            u32::try_from(there).unwrap_or(u32::MAX) >= least
+            u32::try_from(there).unwrap_or(u32::MAX) >= minimum
         })
     }
 

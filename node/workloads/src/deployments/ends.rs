@@ -64,14 +64,13 @@ pub(super) fn release(observed: &Observed<'_>, machine: &Machine) -> Result<(), 
 
 /// A machine ends without the deployment's order: whether it gets a successor, and where not.
 pub(super) fn record_loss(observed: &Observed<'_>, machine: &Machine) -> Result<(), EngineError> {
-    let Machine { record, purchase, lease, .. } = machine;
+    let Machine { record, purchase, .. } = machine;
     let now = observed.core.now();
     let host = purchase.manifest.hostname.as_deref().unwrap_or_default();
-    let reason = lease.as_ref().and_then(|it| it.end.as_ref().map(|end| end.reason).or(it.view.reason));
     let has_failed = machine.failure().is_some();
     // A node that was restored from a backup learns of a close from the chain alone.
     let was_ended = matches!(purchase.ending, Some(Ending::Close | Ending::Reject))
-        || matches!(reason, Some(EndReason::Closed | EndReason::Rejected));
+        || matches!(machine.end_reason(), Some(EndReason::Closed | EndReason::Rejected));
     let by_owner = was_ended && purchase.failure.is_none() && !purchase.restore;
     let is_kept =
         purchase.offer.as_ref().is_some_and(|offer| offer.order.traits.seconds(DISK_KEPT).is_some());

@@ -1,4 +1,4 @@
-//! What machines say of their load, over one ssh session each that goes on: a login for every look would be load itself.
+//! Reads the load of machines, with one lasting command in each, because a command for every reading would be load itself.
 //!
 //! The machine is asked and not its provider, who earns more when a group grows.
 
@@ -13,8 +13,8 @@ use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 /// them, on the smallest Linux too.
 const SCRIPT: &str = "while head -n 1 /proc/stat && grep -E '^Mem(Total|Available):' /proc/meminfo && cat /proc/net/dev && echo .; \
                       do sleep 3; done";
-/// One look has a line for each network card.
-const MOST_SAID: usize = 32 * 1024;
+/// One reading has a line for each network card.
+const MAX_READING_BYTES: usize = 32 * 1024;
 /// Bytes that are read at a time.
 const BUFFER: usize = 4_096;
 
@@ -33,8 +33,8 @@ pub(super) struct Reading {
 
 impl Reading {
     /// Reads what the script has printed, up to the dot.
-    fn parse(said: &str) -> Option<Self> {
-        let line = |name: &str| said.lines().find_map(|line| line.trim_start().strip_prefix(name));
+    fn parse(text: &str) -> Option<Self> {
+        let line = |name: &str| text.lines().find_map(|line| line.trim_start().strip_prefix(name));
         let ticks = line("cpu ")?.split_ascii_whitespace().map(|field| field.parse::<u64>().ok());
         let ticks: Vec<u64> = ticks.collect::<Option<_>>()?;
         // user, nice, system, idle, iowait, irq, softirq, steal; guests' time is in the user's already.
@@ -43,7 +43,7 @@ impl Reading {
         let kib = |name| line(name)?.trim().strip_suffix(" kB")?.trim().parse::<f64>().ok();
         let all = kib("MemTotal:")?;
         let available = kib("MemAvailable:")?;
-        let cards = said.lines().filter_map(|line| line.split_once(':'));
+        let cards = text.lines().filter_map(|line| line.split_once(':'));
         // What goes through WireGuard comes by another card too.
         let cards =
             cards.filter(|(name, _)| !["lo", "wg"].iter().any(|other| name.trim().starts_with(other)));
@@ -64,7 +64,7 @@ impl Reading {
     }
 }
 
-/// Hands over the counters of a machine as they come, and `None` when a session ends. The next login follows after `pause`.
+/// Hands over the counters of a machine as they come, and `None` when a session ends. The next one follows after `pause`.
 pub(super) async fn gauge(
     buyer: &Buyer,
     lease: B256,
@@ -96,17 +96,17 @@ fn unavailable(why: impl ToString) -> EngineError {
 }
 
 async fn read_counters(mut output: DuplexStream, mut take: impl FnMut(Reading)) -> Result<(), EngineError> {
-    let mut said = String::new();
+    let mut text = String::new();
     let mut buffer = [0; BUFFER];
     loop {
         let length = output.read(&mut buffer).await.map_err(unavailable)?;
         let Some(more) = buffer.get(..length).filter(|more| !more.is_empty()) else { return Ok(()) };
-        said.push_str(&String::from_utf8_lossy(more));
-        while let Some((one, rest)) = said.split_once("\n.\n") {
+        text.push_str(&String::from_utf8_lossy(more));
+        while let Some((one, rest)) = text.split_once("\n.\n") {
             take(Reading::parse(one).ok_or_else(|| unavailable("it is no Linux"))?);
-            said = rest.to_owned();
+            text = rest.to_owned();
         }
-        if said.len() > MOST_SAID {
+        if text.len() > MAX_READING_BYTES {
             return Err(unavailable("it talks without an end"));
         }
     }
@@ -118,10 +118,10 @@ mod tests {
 
     #[test]
     fn the_kernels_counters_are_read() {
-        let said = "cpu  100 0 50 800 50 0 0 0 0 0\nMemTotal:  200 kB\nMemAvailable:  50 kB\nInter-|   Receive  |  Transmit\n \
+        let text = "cpu  100 0 50 800 50 0 0 0 0 0\nMemTotal:  200 kB\nMemAvailable:  50 kB\nInter-|   Receive  |  Transmit\n \
                     face |bytes packets\n    lo: 9 1 0 0 0 0 0 0 9 1 0 0 0 0 0 0\n  eth0: 1000 1 0 0 0 0 0 0 500 1 0 0 0 0 0 0\n\
                     wg-shop: 7 1 0 0 0 0 0 0 7 1 0 0 0 0 0 0";
-        let reading = Reading::parse(said).unwrap();
+        let reading = Reading::parse(text).unwrap();
         assert_eq!(reading, Reading { busy: 150, total: 1_000, memory: 75.0, network: 1_500 });
         for wrong in ["", "cpu  1 2 x\n", "cpu  1 2 3 4\nMemTotal: 0 kB\nMemAvailable: 0 kB", "welcome!"] {
             assert_eq!(Reading::parse(wrong), None, "{wrong}");

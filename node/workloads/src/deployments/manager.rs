@@ -26,10 +26,7 @@ impl Manager for DeployedMachines {
         let migrates = deployment
             .filter(|deployment| !deployment.template.groups.get(&machine.group).is_some_and(is_immovable))
             .is_some_and(|deployment| deployment.is_pool || deployment.template.migrates(&machine.group));
-        if migrates {
-            self.0.update::<DeployedMachine>(lease.as_slice(), |machine| machine.asked_to_leave = true)?;
-        }
-        Ok(migrates)
+        Ok(migrates && self.replace(lease)?)
     }
 
     fn replace(&self, lease: B256) -> Result<bool, StoreError> {

@@ -66,7 +66,7 @@ pub use self::{
 };
 
 /// Deployments of one node: each has a network of its own.
-const MOST_DEPLOYMENTS: usize = 16;
+const MAX_DEPLOYMENTS: usize = 16;
 /// The pause after what did not work: short, as its owner may have changed the file.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
@@ -159,8 +159,8 @@ impl Deployments {
 
     /// Checks that there may be one more deployment.
     pub(crate) fn check_room(&self) -> Result<(), EngineError> {
-        if self.buyer.core().store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {
-            return Err(DeploymentError::TooMany { max: MOST_DEPLOYMENTS }.into());
+        if self.buyer.core().store.all::<Deployment>()?.len() >= MAX_DEPLOYMENTS {
+            return Err(DeploymentError::TooMany { max: MAX_DEPLOYMENTS }.into());
         }
         Ok(())
     }

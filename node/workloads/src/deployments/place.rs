@@ -71,9 +71,9 @@ pub(super) fn choose(
             let says_nothing = value.is_none();
             (says_nothing, used.get(&value).copied().unwrap_or_default())
         };
-        let least = fitting.iter().map(|quote| count(quote)).min();
+        let fewest = fitting.iter().map(|quote| count(quote)).min();
         let (fit, crowded): (Vec<&Quote>, Vec<&Quote>) =
-            fitting.into_iter().partition(|quote| Some(count(quote)) == least);
+            fitting.into_iter().partition(|quote| Some(count(quote)) == fewest);
         if key == PROVIDER {
             avoid.extend(crowded.iter().map(|quote| quote.offer.order.provider));
         } else if !crowded.is_empty() {

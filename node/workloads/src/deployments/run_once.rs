@@ -97,13 +97,13 @@ async fn ask_until_off(buyer: &Buyer, lease: B256, heard_at: &Mutex<Option<Insta
         else {
             continue;
         };
-        let word = buyer.purchases.ask_state(&purchase, node).await;
-        match word {
+        let report = buyer.purchases.ask_state(&purchase, node).await;
+        match report {
             Report::Runs(_) => ran_at = Some(Instant::now()),
             Report::None { .. } => {}
             Report::DoesNotRun(_) => {
                 let has_just_run = ran_at.take().is_some_and(|at| at.elapsed() < RAN_WITHIN);
-                if has_just_run && word.has_ended() {
+                if has_just_run && report.has_ended() {
                     sleep(CONFIRM_AFTER).await;
                     if buyer.purchases.ask_state(&purchase, node).await.has_ended() && is_to_run(buyer, lease)
                     {

@@ -31,9 +31,9 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// How long a server of metrics may take.
 const QUERY_LIMIT: Duration = Duration::from_secs(5);
 /// Its answer has one number.
-const MOST_ANSWERED: u64 = 64 * 1024;
+const MAX_ANSWER_BYTES: u64 = 64 * 1024;
 /// Averages that are kept: more than any rule looks at.
-const MOST_AVERAGES: usize = 64;
+const MAX_AVERAGES: usize = 64;
 
 /// Reads the metrics behind the alarms of a cloud.
 #[async_trait]
@@ -111,7 +111,7 @@ impl Periods {
             Some(average) => self.averages.push(average),
             None => self.averages.clear(),
         }
-        self.averages.drain(..self.averages.len().saturating_sub(MOST_AVERAGES));
+        self.averages.drain(..self.averages.len().saturating_sub(MAX_AVERAGES));
     }
 }
 
@@ -225,7 +225,7 @@ async fn ask_metric(
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
         let mut answer = Vec::new();
-        stream.take(MOST_ANSWERED).read_to_end(&mut answer).await?;
+        stream.take(MAX_ANSWER_BYTES).read_to_end(&mut answer).await?;
         std::io::Result::Ok(answer)
     };
     let number = match timeout(QUERY_LIMIT, exchange).await {

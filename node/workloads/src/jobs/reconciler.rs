@@ -113,7 +113,8 @@ impl Reconciler {
 
     /// Cleans up after a job that neither runs nor has a lease, and archives it unless it is paused.
     pub(super) async fn put_away(&self, name: &str) -> Result<(), EngineError> {
-        let (Some(loaded), store) = (self.get(name), &self.buyer.core().store) else { return Ok(()) };
+        let Some(loaded) = self.get(name) else { return Ok(()) };
+        let store = &self.buyer.core().store;
         loaded.close();
         let Some(job) = store.find::<Job>(name.as_bytes())? else { return Ok(()) };
         let is_done = job.progress.done == job.progress.tasks;

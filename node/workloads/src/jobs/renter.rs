@@ -142,7 +142,8 @@ impl<'a> Renter<'a> {
 
     /// The book shows offers only for a bid that is funded, so a low balance lowers the price and then the time.
     fn quotes(&self) -> Result<Vec<Quote>, EngineError> {
-        let (core, Job { terms, policy, .. }) = (self.buyer.core(), self.job);
+        let core = self.buyer.core();
+        let Job { terms, policy, .. } = self.job;
         let balance = core.book.lock().maker(&core.account.maker()).map_or(0, |maker| maker.free);
         let search = |duration: u32| {
             let max_rate =
@@ -239,9 +240,9 @@ impl Policy for Renter<'_> {
     fn top_up(&mut self, lease: &Member, _: bool) -> Result<Option<TopUp>, EngineError> {
         let prepay = self.job.terms.duration;
         let room = self.paid(lease).map_or(0, |(until, latest)| latest.saturating_sub(until));
-        let least = room.min(min_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
-        let seconds = self.share.max(least).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
-        let wanted = u32::try_from(seconds).ok().filter(|_| seconds >= least);
+        let minimum = room.min(min_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
+        let seconds = self.share.max(minimum).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
+        let wanted = u32::try_from(seconds).ok().filter(|_| seconds >= minimum);
         Ok(wanted.map(|wanted| TopUp { wanted, minimum: wanted, ahead: prepay / 2 }))
     }
 

@@ -164,9 +164,8 @@ impl Scheduler {
     /// Counts an awaited run, and fills in its provider and duration.
     pub(super) fn finish(&mut self, lease: B256, mut run: TaskRun, outcome: Result<Output, RunError>) {
         let task = AttemptId(run.attempt).task();
-        let (Some(attempt), Some(worker)) = (self.detach(lease, task), self.workers.get_mut(&lease)) else {
-            return;
-        };
+        let Some(attempt) = self.detach(lease, task) else { return };
+        let Some(worker) = self.workers.get_mut(&lease) else { return };
         run.provider = worker.provider;
         worker.has_delivered = true;
         run.millis = attempt.started_at.filter(|_| attempt.is_timed).map(|at| self.now - at);

@@ -65,7 +65,8 @@ async fn exchange(
     lease: B256,
     stream: DuplexStream,
 ) -> Result<Infallible, Failure> {
-    let ((from, to), has_room) = (split(stream), Notify::new());
+    let (from, to) = split(stream);
+    let has_room = Notify::new();
     let mut receiver = Receiver::new(loaded, lease, from);
     let greeting = receiver.greeting().await?;
     loaded.change(|scheduler| scheduler.connect(lease, &greeting.attempts))?;

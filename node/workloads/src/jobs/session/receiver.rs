@@ -131,7 +131,8 @@ impl<'a> Receiver<'a> {
         log: &[u8],
         mut staged: Staged,
     ) -> Result<(), Failure> {
-        let (Loaded { files, results, .. }, attempt) = (self.loaded, AttemptId(run.attempt));
+        let Loaded { files, results, .. } = self.loaded;
+        let attempt = AttemptId(run.attempt);
         Ok(self.loaded.change(|scheduler| {
             // Another machine may have been faster.
             if !scheduler.awaits(self.lease, attempt) {
