@@ -118,7 +118,7 @@ impl Buyer {
         };
         let newest = self.core.store.get::<Purchase>(id.as_slice())?;
         if newest.is_none_or(|newest| newest.stopped != purchase.stopped) {
-            // Over, and the file closed, or something else is wanted of the machine, while we looked.
+            // Over, and the file closed, or something else is wanted of the machine, during the poll.
             return Ok(JobEnd::Done);
         }
         let well = trouble.is_none();
@@ -386,13 +386,13 @@ async fn greeted(
     access: &Access,
 ) -> Result<(), Trouble> {
     let named = format!("{}:{}", access.host, access.port);
-    let look = async {
+    let read = async {
         let mut stream = stream.await?;
         let mut said = [0; GREETING.len()];
         stream.read_exact(&mut said).await?;
         Ok::<_, io::Error>(said)
     };
-    Err(Trouble::Unseen(match tokio::time::timeout(GREETING_LIMIT, look).await {
+    Err(Trouble::Unseen(match tokio::time::timeout(GREETING_LIMIT, read).await {
         Ok(Ok(said)) if said == *GREETING => return Ok(()),
         Ok(Ok(_)) => format!("not an ssh server at {named}"),
         Ok(Err(error)) => format!("the machine does not answer at {named}: {error}"),

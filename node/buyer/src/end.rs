@@ -163,7 +163,7 @@ impl Endings {
                 until = Some(mandated_until(p));
                 return;
             }
-            // In one step with the look: an accept that arrives now is either before this or too late.
+            // In one step with the check: an accept that arrives now is either before this or too late.
             if p.phase == BuyerPhase::Seeking {
                 p.phase = BuyerPhase::Cancelled;
                 cancelled = true;
@@ -188,6 +188,7 @@ impl Endings {
         let Some(ending) = purchase.ending else { return Ok(()) };
         let sent = self.batches.send(&self.core, &purchase, call(ending, id), None).await;
         follower::refresh_lease(&self.core, id).await?;
+        let by_itself = ending == Ending::Reject && purchase.failure.is_some();
         match sent {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, "the lease is ended at its owner's request");
@@ -196,14 +197,11 @@ impl Endings {
             // Over already, or too late for this kind of end: what the chain says is read, and the owner told.
             Err(error @ ChainError::Reverted { .. }) => {
                 // Who cannot pay the price of a reject can still close.
-                let by_itself = ending == Ending::Reject && purchase.failure.is_some();
                 self.note_ending(id, by_itself.then_some(Ending::Close))?;
                 Err(error.into())
             }
             // Nobody sends the reject of this buyer without gas. Its provider may still send a close.
-            Err(error @ ChainError::GasMoney { .. })
-                if ending == Ending::Reject && purchase.failure.is_some() =>
-            {
+            Err(error @ ChainError::GasMoney { .. }) if by_itself => {
                 self.note_ending(id, Some(Ending::Close))?;
                 Err(error.into())
             }

@@ -20,7 +20,7 @@
 //! One that its owner has just told to start has some minutes to do so: until then only what it is, not that it is away,
 //! speaks against it. The same holds during announced maintenance, and for a first boot that runs its owner's set-up.
 //!
-//! One that its owner has stopped is not looked for. Its provider's silence is a warning then, and closes nothing: there is
+//! One that its owner has stopped is not polled. Its provider's silence is a warning then, and closes nothing: there is
 //! a disk to lose, and nothing else could speak for the machine.
 
 use std::{collections::HashMap, time::Duration};
@@ -30,10 +30,10 @@ use parking_lot::Mutex;
 use sublet_store::{Ending, Purchase};
 use tokio::time::Instant;
 
-/// How often a machine that is well is looked at again, and at least how often one that is not.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// How often one is looked for that may come back from a failed migration.
-const LOOK_WHILE_AWAY: Duration = Duration::from_secs(5);
+/// How often a machine that is well is polled, and at least how often one that is not.
+const POLL_EVERY: Duration = Duration::from_secs(30);
+/// How often one is polled that may come back from a failed migration.
+const POLL_WHILE_AWAY: Duration = Duration::from_secs(5);
 /// The first pause while a machine is not well; it grows with the time that this lasts.
 pub(super) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// A first boot with its owner's set-up may take so many times `give_up_after`.
@@ -95,7 +95,7 @@ impl Trouble {
     }
 }
 
-/// What its owner knows of a machine before it looks.
+/// What its owner knows of a machine before a poll.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Known {
     /// It let this node in before.
@@ -123,7 +123,7 @@ struct Ill {
 /// What is known of one machine.
 #[derive(Debug, Default)]
 struct Machine {
-    looked: Option<Instant>,
+    polled_at: Option<Instant>,
     ill: Option<Ill>,
     /// Its provider does not say that it runs, because it migrates.
     away: bool,
@@ -131,7 +131,8 @@ struct Machine {
 
 impl Machine {
     fn note(&mut self, known: Known, trouble: Option<Trouble>, now: Instant) {
-        (self.looked, self.away) = (Some(now), false);
+        self.polled_at = Some(now);
+        self.away = false;
         let before = self.ill.take();
         self.ill = trouble.map(|trouble| {
             let against = !trouble.may_be_its_tenants(known);
@@ -147,9 +148,9 @@ impl Machine {
         });
     }
 
-    /// How long until the next look.
+    /// How long until the next poll.
     fn pause(&self, give_up_after: Duration, now: Instant) -> Duration {
-        let longest = if self.away { LOOK_WHILE_AWAY } else { LOOK_EVERY }.min(give_up_after / 2);
+        let longest = if self.away { POLL_WHILE_AWAY } else { POLL_EVERY }.min(give_up_after / 2);
         self.ill.as_ref().map_or(longest, |ill| ((now - ill.since) / 4).max(FIRST_PAUSE).min(longest))
     }
 }
@@ -175,12 +176,12 @@ impl Machines {
         Self { seen: Mutex::default(), give_up_after }
     }
 
-    /// Whether it is time to look: a machine that was started again may have another port.
+    /// Whether it is time to poll: a machine that was started again may have another port.
     pub(super) fn is_due(&self, id: B256) -> bool {
         let machines = self.seen.lock();
         let now = Instant::now();
         let Some(machine) = machines.get(&id) else { return true };
-        machine.looked.is_none_or(|at| now - at >= machine.pause(self.give_up_after, now))
+        machine.polled_at.is_none_or(|at| now - at >= machine.pause(self.give_up_after, now))
     }
 
     /// Seconds that a first boot with its owner's set-up may take.
@@ -204,7 +205,7 @@ impl Machines {
 
     /// Notes that a machine is between two providers. That does not speak against either.
     pub(super) fn note_away(&self, id: B256) {
-        self.seen.lock().insert(id, Machine { looked: Some(Instant::now()), ill: None, away: true });
+        self.seen.lock().insert(id, Machine { polled_at: Some(Instant::now()), ill: None, away: true });
     }
 
     /// Whether a machine is down for a migration.
@@ -212,7 +213,7 @@ impl Machines {
         self.seen.lock().get(&id).is_some_and(|machine| machine.away)
     }
 
-    /// Notes what a look came to.
+    /// Notes the result of a poll.
     pub(super) fn note_poll(&self, id: B256, known: Known, trouble: Option<Trouble>) {
         self.seen.lock().entry(id).or_default().note(known, trouble, Instant::now());
     }
@@ -309,11 +310,11 @@ mod tests {
     use sublet_core::samples::purchase;
 
     const GIVE_UP: Duration = Duration::from_secs(120);
-    const CHAIN_IN_SIGHT: Duration = Duration::ZERO;
+    const CHAIN_REACHABLE: Duration = Duration::ZERO;
     const REACHED: Known = Known { reached: true, starts: false };
     const NEVER: Known = Known { reached: false, starts: false };
 
-    /// What becomes of a lease whose machine was so at every look of the last minutes.
+    /// What becomes of a lease whose machine was so at every poll of the last minutes.
     fn after(known: Known, troubles: &[Trouble]) -> Option<Ending> {
         let machines = Machines::new(GIVE_UP);
         let purchase = Purchase { reached: known.reached, ..purchase(BuyerPhase::Leased) };
@@ -325,7 +326,7 @@ mod tests {
         machines.seen.lock().insert(purchase.id, machine);
         assert!(known.starts || machines.warning(purchase.id).unwrap().contains("sublet lease reject"));
         assert_eq!(machines.verdict(&purchase, GIVE_UP), None, "this node may be cut off itself");
-        machines.verdict(&purchase, CHAIN_IN_SIGHT).map(|verdict| verdict.ending)
+        machines.verdict(&purchase, CHAIN_REACHABLE).map(|verdict| verdict.ending)
     }
 
     #[test]
@@ -361,7 +362,7 @@ mod tests {
                 "{trouble:?}"
             );
         }
-        assert_eq!(after(NEVER, &[another, unseen.clone()]), close, "not proven at every look");
+        assert_eq!(after(NEVER, &[another, unseen.clone()]), close, "not proven at every poll");
         assert_eq!(after(REACHED, &[gone.clone(), absent]), close);
         assert_eq!(after(REACHED, &[gone, unseen]), None, "its provider was away now and then");
     }
@@ -387,20 +388,20 @@ mod tests {
         machine.note(REACHED, Some(Trouble::Absent(String::new())), ago(200));
         machine.note(REACHED, Some(Trouble::Gone(String::new())), ago(100));
         machines.seen.lock().insert(purchase.id, machine);
-        assert_eq!(machines.verdict(&purchase, CHAIN_IN_SIGHT), None);
+        assert_eq!(machines.verdict(&purchase, CHAIN_REACHABLE), None);
     }
 
     #[test]
-    fn looks_become_rare_while_a_machine_is_away() {
+    fn polls_become_rare_while_a_machine_is_away() {
         let (mut machine, begun) = (Machine::default(), Instant::now());
-        let (mut at, mut looks) = (begun, 0);
+        let (mut at, mut polls) = (begun, 0);
         while at - begun < Duration::from_secs(3_600) {
             machine.note(REACHED, Some(Trouble::Unseen(String::new())), at);
             at += machine.pause(GIVE_UP, at);
-            looks += 1;
+            polls += 1;
         }
-        assert!(looks < 150, "{looks} in an hour");
+        assert!(polls < 150, "{polls} in an hour");
         machine.note(REACHED, None, at);
-        assert_eq!(machine.pause(GIVE_UP, at), LOOK_EVERY);
+        assert_eq!(machine.pause(GIVE_UP, at), POLL_EVERY);
     }
 }

@@ -10,7 +10,7 @@ use sublet_market::{Accept, Domain, MarketEvent, Offer, Order as _, Signed};
 use sublet_store::{ChainLease, Ending, Purchase};
 
 /// Mandates of one bid that are remembered: more than a round of asking gives away.
-const MOST: usize = 32;
+const MAX_KEPT: usize = 32;
 
 /// Up to when a provider may settle a bid by itself, chain time; 0 if none may.
 pub(super) fn mandated_until(purchase: &Purchase) -> u64 {
@@ -18,12 +18,12 @@ pub(super) fn mandated_until(purchase: &Purchase) -> u64 {
 }
 
 pub(super) fn note_mandate(purchase: &mut Purchase, mandate: Signed<Accept>, offer: &Signed<Offer>) {
-    if purchase.mandates.len() >= MOST {
+    if purchase.mandates.len() >= MAX_KEPT {
         purchase.mandates.remove(0);
     }
     purchase.mandates.push(mandate);
     purchase.mandated.retain(|known| known != offer);
-    if purchase.mandated.len() >= MOST {
+    if purchase.mandated.len() >= MAX_KEPT {
         purchase.mandated.remove(0);
     }
     purchase.mandated.push(offer.clone());

@@ -71,7 +71,7 @@ pub async fn admit_checked(
         Some(account) => account,
         None => core.strangers.account(peer, maker).await?,
     };
-    // A stranger may name anybody its maker, for free: nothing more is asked about makers that have nothing.
+    // An untrusted peer may name anybody its maker, for free: nothing more is asked about makers that have nothing.
     let unsure = signer != maker && account.free > 0 && !core.book.lock().is_operator(maker, signer);
     let approved = unsure && core.strangers.is_operator(peer, maker, signer).await?;
     let now = core.now();

@@ -25,12 +25,12 @@ use tokio_util::sync::CancellationToken;
 use super::{Core, EngineError, gap, hints, twin};
 
 /// How often the open leases are read whatever the events say: at each poll of a resting watcher, whose events are a poll late.
-const LOOK_AGAIN: Duration = Duration::from_secs(55);
+const POLL_EVERY: Duration = Duration::from_secs(55);
 /// The same for a resting node that provides none of them. It loses nothing by an end that it sees late.
-const LOOK_AGAIN_AS_BUYER: Duration = Duration::from_secs(600);
+const POLL_EVERY_AS_BUYER: Duration = Duration::from_secs(600);
 
 /// How often it is noted that the chain was seen.
-const NOTE_SIGHT: Duration = Duration::from_secs(15);
+const NOTE_SEEN_EVERY: Duration = Duration::from_secs(15);
 
 /// Leases read in one call.
 const LEASES_AT_ONCE: usize = 100;
@@ -50,7 +50,7 @@ const REVERTED_FOR: u64 = 3_600;
 /// tried again, because the cursor has not moved.
 pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: CancellationToken) {
     let mut skew = Skew::default();
-    let mut looked = Instant::now();
+    let mut polled_at = Instant::now();
     let mut noted: Option<Instant> = None;
     let mut last_head = core.chain.newest();
     let hinting = Jobs::new(stop.clone());
@@ -63,17 +63,17 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
         let Some(event) = event else { return };
         if let ChainEvent::Head(head) = &event {
             core.pace.note(head.number, head.timestamp);
-            look_at_clocks(&mut skew, core.now());
+            check_clock_skew(&mut skew, core.now());
             sync_after_jump(&core, std::mem::replace(&mut last_head, core.chain.newest())).await;
-            if noted.is_none_or(|at| at.elapsed() >= NOTE_SIGHT) {
+            if noted.is_none_or(|at| at.elapsed() >= NOTE_SEEN_EVERY) {
                 noted = Some(Instant::now());
-                note_sight(&core, head.timestamp);
+                note_last_seen(&core, head.timestamp);
                 core.prices.write();
             }
-            if looked.elapsed() >= LOOK_AGAIN
-                && (looked.elapsed() >= LOOK_AGAIN_AS_BUYER || !only_buys_at_rest(&core))
+            if polled_at.elapsed() >= POLL_EVERY
+                && (polled_at.elapsed() >= POLL_EVERY_AS_BUYER || !only_buys_at_rest(&core))
             {
-                looked = Instant::now();
+                polled_at = Instant::now();
                 if let Err(error) = refresh_changed_leases(&core).await {
                     tracing::debug!(%error, "cannot read the open leases again; trying again later");
                 }
@@ -120,7 +120,7 @@ fn note_reverted(core: &Core, leases: &[ChainLease]) -> Result<(), EngineError> 
 }
 
 /// Only a node that starts offline reads it: a disk that is full holds up nothing else.
-fn note_sight(core: &Core, timestamp: u64) {
+fn note_last_seen(core: &Core, timestamp: u64) {
     if let Err(error) = core.store.put_meta(LAST_SEEN_KEY, &timestamp) {
         tracing::debug!(%error, "cannot record when the chain was last seen");
     }
@@ -165,7 +165,7 @@ async fn sync_after_jump(core: &Core, before: SeenHead) {
     }
 }
 
-fn look_at_clocks(skew: &mut Skew, chain: u64) {
+fn check_clock_skew(skew: &mut Skew, chain: u64) {
     match skew.look(wall::unix_seconds(), chain) {
         Some(Some(problem)) => tracing::warn!(
             "{problem}: leases follow the chain's time, so none is affected; set the clock (NTP), or check \
@@ -187,7 +187,7 @@ async fn apply(core: &Core, event: &ChainEvent) -> Result<(), EngineError> {
             let us = core.account.maker();
             let mut book = core.book.lock();
             book.expire(head.timestamp);
-            // Strangers without an order here are read again when they send one.
+            // Makers without an order here are read again when they send one.
             book.retain_makers(|maker| *maker == us);
         }
         ChainEvent::Reorg { to_block } => {
@@ -251,7 +251,7 @@ async fn apply_batch(core: &Core, events: &[LoggedEvent], cursor: &Cursor) -> Re
                     book.remove_bid(*id);
                 }
                 core.seen.parties().insert(*id, (*buyer, *provider));
-                twin::look(core, logged)?;
+                twin::check_event(core, logged)?;
                 note_winner(core, *id, (*provider, *provider_node) == (core.account.maker(), core.node))?;
             }
             MarketEvent::OperatorSet { maker, key, approved } => {
@@ -349,10 +349,9 @@ async fn note_lease_event(core: &Core, id: B256, logged: &LoggedEvent) -> Result
     }
     let (view, height) = credible_lease(core, id).await?;
     if known.is_none() {
-        let changed_at = Some(height);
-        let view = view.clone();
-        let events = Vec::new();
-        core.store.put(&ChainLease { id, view, changed_at, events, end: None })?;
+        let lease =
+            ChainLease { id, view: view.clone(), changed_at: Some(height), events: Vec::new(), end: None };
+        core.store.put(&lease)?;
     }
     let mut is_new = false;
     let noted = core.store.update::<ChainLease>(id.as_slice(), |lease| {

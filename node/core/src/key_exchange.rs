@@ -2,7 +2,7 @@
 //!
 //! Before any key is agreed on, each side says its version and what it can do, and sends a fresh public key; the server signs
 //! all of that with its host key (RFC 4253, 7 and 8; RFC 8731). A validator stops there. The provider's node lets no more than
-//! that through its door for probes, so that nobody can try to log in by it. A whole ssh client would be a large library for
+//! that through its probe proxy, so that nobody can try to log in by it. A whole ssh client would be a large library for
 //! three messages.
 
 use std::{io, time::Duration};
@@ -19,16 +19,16 @@ use tokio::{
     time::timeout,
 };
 
-/// How long a visitor may take.
+/// How long a client may take.
 pub const DOOR_LIMIT: Duration = Duration::from_secs(15);
 /// What a machine may answer: its greeting, what it can do, its keys. Bytes.
-const MOST_ANSWER: u64 = 8_192;
+const MAX_ANSWER: u64 = 8_192;
 /// The longest message of either side, bytes: openssh's lists have some 1,500.
-const MOST_MESSAGE: u32 = 4_096;
+const MAX_MESSAGE: u32 = 4_096;
 /// The longest line of a greeting, bytes (RFC 4253, 4.2).
-const MOST_LINE: usize = 255;
+const MAX_LINE: usize = 255;
 /// Lines that a server may say before its version.
-const MOST_LINES: usize = 8;
+const MAX_LINES: usize = 8;
 const VERSION: &str = "SSH-2.0-sublet";
 
 const KEXINIT: u8 = 20;
@@ -50,9 +50,9 @@ const ABILITIES: [&str; 10] = [
     "",
 ];
 
-/// Leads to a machine's ssh server, as far as the end of its key exchange.
+/// The probe proxy: leads to a machine's ssh server, as far as the end of its key exchange.
 pub fn door(machine: Connection) -> Connection {
-    let (visitor, inside) = duplex(4_096);
+    let (proxied, inside) = duplex(4_096);
     tokio::spawn(timeout(DOOR_LIMIT, async move {
         let (mut asked, mut answered) = split(inside);
         let (answers, mut asks) = split(machine);
@@ -60,20 +60,20 @@ pub fn door(machine: Connection) -> Connection {
             pass_line(&mut asked, &mut asks).await?;
             pass_message(&mut asked, &mut asks).await?;
             pass_message(&mut asked, &mut asks).await?;
-            // Until the visitor leaves, or says what it should not.
+            // Until the client leaves, or says what it should not.
             asked.read_u8().await
         };
         let answer = async {
-            copy(&mut answers.take(MOST_ANSWER), &mut answered).await?;
+            copy(&mut answers.take(MAX_ANSWER), &mut answered).await?;
             answered.shutdown().await
         };
-        // How it ended, the visitor sees.
+        // How it ended, the client sees.
         tokio::select! {
             _ = ask => {}
             _ = answer => {}
         }
     }));
-    Box::new(visitor)
+    Box::new(proxied)
 }
 
 async fn pass_line(
@@ -108,7 +108,7 @@ pub async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io:
     stream.write_all(&hello).await?;
     stream.flush().await?;
     let mut version = read_line(stream).await?;
-    for _ in 0..MOST_LINES {
+    for _ in 0..MAX_LINES {
         if version.starts_with(b"SSH-") {
             break;
         }
@@ -176,7 +176,7 @@ fn packet(payload: &[u8]) -> Vec<u8> {
 
 async fn read_line(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
-    while line.len() <= MOST_LINE {
+    while line.len() <= MAX_LINE {
         match from.read_u8().await? {
             b'\n' => {
                 line.pop_if(|last| *last == b'\r');
@@ -190,7 +190,7 @@ async fn read_line(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
 
 async fn read_body(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = from.read_u32().await?;
-    if !(2..=MOST_MESSAGE).contains(&length) {
+    if !(2..=MAX_MESSAGE).contains(&length) {
         return Err(invalid("a message is too long"));
     }
     let mut body = vec![0; usize::try_from(length).unwrap_or_default()];
@@ -200,7 +200,7 @@ async fn read_body(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
 
 /// The next message of this kind, without its padding. What may come at any time is skipped (RFC 4253, 11).
 async fn read_message(from: &mut (impl AsyncRead + Unpin), kind: u8) -> io::Result<Vec<u8>> {
-    for _ in 0..MOST_LINES {
+    for _ in 0..MAX_LINES {
         let body = read_body(from).await?;
         let padding = usize::from(body.first().copied().unwrap_or_default());
         let payload = body.get(1..body.len().saturating_sub(padding)).unwrap_or_default();
@@ -257,12 +257,12 @@ mod tests {
         for claimed in &keys {
             let claimed = claimed.public_key().as_ref();
             let (machine, server) = duplex(4_096);
-            let mut visitor = door(Box::new(machine));
+            let mut proxied = door(Box::new(machine));
             let visit = async {
-                let found = exchange(&mut visitor).await;
+                let found = exchange(&mut proxied).await;
                 // A request to log in would be the next.
-                let _ = visitor.write_all(&[7; 64]).await;
-                drop(visitor);
+                let _ = proxied.write_all(&[7; 64]).await;
+                drop(proxied);
                 found
             };
             let (found, said) = tokio::join!(visit, serve(server, &keys[0], claimed));

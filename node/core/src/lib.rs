@@ -89,7 +89,7 @@ pub struct Core {
     pub chain: Chain,
     /// The peers.
     pub p2p: P2p,
-    /// What must not be forgotten.
+    /// Persistent state.
     pub store: Store,
     /// Logs in to machines.
     pub ssh: Arc<dyn guest::SshClient>,

@@ -16,7 +16,7 @@ pub struct MachineMeters {
     memory: IntGauge,
     disk: [IntCounter; 2],
     network: [IntCounter; 2],
-    /// What was counted of each machine; `None` before the first look, whose readings are of earlier times.
+    /// What was counted of each machine; `None` before the first poll, whose readings are of earlier times.
     counted: Mutex<Option<HashMap<B256, Usage>>>,
 }
 

@@ -9,8 +9,8 @@ const MOST: usize = 256;
 
 /// Seconds that a settlement needs at least: with less left it would come too late.
 pub const SETTLE_MARGIN: u64 = 5;
-/// Seconds beside its blocks in which who was told to settle must have done so: for the way there, a look at the chain,
-/// the way into a block, and the sight of it.
+/// Seconds beside its blocks in which who was told to settle must have done so: for the way there, a poll of the chain,
+/// the way into a block, and observing that block.
 const SETTLEMENT_MARGIN: u64 = 20;
 /// What a block takes on a chain of which none was seen yet, seconds.
 const USUAL_BLOCK: u64 = 12;

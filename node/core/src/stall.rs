@@ -14,7 +14,7 @@ use crate::Core;
 
 /// Longer than two blocks of the slowest chains in use take, seconds.
 const LONGEST_PAUSE: u64 = 30;
-/// How often is looked.
+/// The interval between polls.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether a transaction, or a trade that is on chain or about to be, needs further blocks.

@@ -1,7 +1,7 @@
 //! Questions to the chain about makers that this node does not know, whom anybody can invent for nothing.
 //!
 //! They wait in a queue of each peer that brought them up. Several times a second one question answers many: a place
-//! in it goes to each peer in turn, so a flood of one peer delays its own. However many strangers there are, the chain
+//! in it goes to each peer in turn, so a flood of one peer delays its own. However many untrusted peers there are, the chain
 //! is asked so often a second and a day and no more; who is known here does not wait for them.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
@@ -28,7 +28,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Questions of one kind that may wait: more than batches of orders that peers can have under way.
 const MOST_WAITING: usize = 8_192;
 
-/// Why a stranger cannot be judged now.
+/// Why an untrusted peer cannot be judged now.
 #[derive(Debug, thiserror::Error)]
 pub enum Unanswered {
     /// Too many wait for the chain already, or the node is stopping.

@@ -12,7 +12,7 @@ use sublet_store::{ChainLease, OfferTemplate, Promise, Purchase, StoreError};
 use super::Core;
 
 /// Says so if an event opens a lease that this node's identity has agreed to, and this node has not.
-pub(crate) fn look(core: &Core, logged: &LoggedEvent) -> Result<(), StoreError> {
+pub(crate) fn check_event(core: &Core, logged: &LoggedEvent) -> Result<(), StoreError> {
     let MarketEvent::LeaseOpened { id, buyer, provider, buyer_node, provider_node, .. } = &logged.event
     else {
         return Ok(());

@@ -38,7 +38,7 @@ pub async fn check_voucher(chain: &Chain, node: B256, voucher: &Voucher) -> Resu
     if voucher.until < chain.now() {
         return no(format!("the voucher of {account} for the node is over"));
     }
-    // What was signed for another node or market comes out as a stranger's.
+    // What was signed for another node or market comes out as an unknown signer's.
     let signer = voucher.signer(node, &chain.domain()).ok();
     let is_signed = match signer {
         Some(signer) => chain.signs_for(account, signer).await?,

@@ -31,9 +31,9 @@ use crate::Services;
 
 /// Batches out of peers' books that may be in work at once, each of 512 orders at most: more than the network has under
 /// way.
-const MOST_BATCHES: usize = 8;
+const MAX_BATCHES: usize = 8;
 /// Streams to machines that one peer may be opening at a time: twice what a buyer's node does.
-const MOST_OPENING: usize = 32;
+const MAX_OPENING: usize = 32;
 /// Orders of a batch that may wait for the chain at once: all of them, as one question answers many.
 const BATCH_WIDTH: usize = 512;
 
@@ -53,17 +53,15 @@ async fn take_in(
     mut inbound: mpsc::Receiver<Inbound>,
     stop: CancellationToken,
 ) {
-    let lanes = Lanes::default();
-    let provider = &services.provider;
-    loop {
-        match stop.run_until_cancelled(inbound.recv()).await.flatten() {
-            None => return,
+    let lanes = Arc::<Lanes>::default();
+    while let Some(message) = stop.run_until_cancelled(inbound.recv()).await.flatten() {
+        match message {
             // No room: dropping the verdict means "ignore", dropping the reply tells the peer to try again.
-            Some(Inbound::Order(order)) => {
+            Inbound::Order(order) => {
                 let InboundOrder { from, message, signer, digest, verdict } = *order;
                 let kind = Kind::of(&message);
                 twin::look_at(&core, &message, &digest, signer);
-                // Where there is nothing to wait for, no flood of strangers' orders keeps an order out.
+                // Where there is nothing to wait for, no flood of untrusted orders keeps an order out.
                 match admit::admit_at_once(&core, message, digest, signer) {
                     ControlFlow::Break(admitted) => tell(&core, kind, admitted, verdict),
                     ControlFlow::Continue(message) => {
@@ -76,13 +74,13 @@ async fn take_in(
                     }
                 }
             }
-            Some(Inbound::Attestation(attestation)) => {
+            Inbound::Attestation(attestation) => {
                 let uptime = Arc::clone(&services.uptime);
                 let peer = key_of(&attestation.from);
                 let judge = async move { uptime.attestations.judge(*attestation).await };
                 lanes.attestations.spawn(peer, &stop, judge);
             }
-            Some(Inbound::Sale(sale)) => {
+            Inbound::Sale(sale) => {
                 let board = Arc::clone(&services.reserved.board);
                 let peer = key_of(&sale.from);
                 // The network may have given up on the verdict.
@@ -90,7 +88,7 @@ async fn take_in(
                     _ = sale.verdict.send(board.judge(peer, &sale.data).await)
                 });
             }
-            Some(Inbound::Trade(trade)) => {
+            Inbound::Trade(trade) => {
                 let core = Arc::clone(&core);
                 let services = Arc::clone(&services);
                 let lane = lanes.of(&trade.request);
@@ -98,23 +96,21 @@ async fn take_in(
                     answer(&core, &services, trade).await;
                 });
             }
-            Some(Inbound::Tunnel(tunnel)) => {
+            Inbound::Tunnel(tunnel) => {
                 // Who sells nothing leads nowhere: the stream is reset.
-                let Some(provider) = provider.clone() else { continue };
+                let Some(provider) = services.provider.clone() else { continue };
                 let InboundTunnel { node, stream } = *tunnel;
                 let serve = async move { provider.tunnels.take_stream(node, stream).await };
                 lanes.streams.spawn(node, &stop, serve);
             }
-            Some(Inbound::Migration(migration)) => {
-                take_request(&lanes, Arc::clone(&services), *migration, &stop)
-            }
-            Some(Inbound::Synced(batch)) => {
+            Inbound::Migration(migration) => take_request(&lanes, Arc::clone(&services), *migration, &stop),
+            Inbound::Synced(batch) => {
                 let core = Arc::clone(&core);
                 let peer = key_of(&batch.from);
                 lanes.synced.spawn(peer, &stop, async move { take_batch(&core, peer, *batch).await });
             }
             // What was signed while nobody listened can go out now.
-            Some(Inbound::PeerJoined(_)) => {
+            Inbound::PeerJoined(_) => {
                 core.wake.all();
                 services.reserved.holder.announce_soon();
             }
@@ -123,40 +119,41 @@ async fn take_in(
 }
 
 /// Takes in a stream that begins with a request about a migration, or with an inquiry.
-fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
+fn take_request(
+    shared: &Arc<Lanes>,
+    services: Arc<Services>,
+    inbound: InboundTunnel,
+    stop: &CancellationToken,
+) {
     let InboundTunnel { node, mut stream } = inbound;
-    let moving = lanes.moves.clone();
-    let routing = lanes.routes.clone();
+    let lanes = Arc::clone(shared);
     let going = stop.clone();
-    let polls = lanes.polls.clone();
-    let relays = lanes.relays.clone();
-    let holders = lanes.holders.clone();
-    let attesting = lanes.attesting.clone();
     // Who opens a stream and says nothing takes no place from those whose machines move.
-    lanes.begun.spawn(node, stop, async move {
+    shared.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
             None => {}
             // It costs nothing, and an ask waits for it.
             Some(Request::Inquiry(Inquiry::Consent(signed))) => {
-                services
-                    .provider
-                    .iter()
-                    .for_each(|provider| provider.admission.take_consent(node, signed.clone()));
+                if let Some(provider) = &services.provider {
+                    provider.admission.take_consent(node, signed);
+                }
                 moves::answer_with(&mut stream, &Reply::Noted).await;
             }
             Some(Request::Inquiry(
                 inquiry @ (Inquiry::RelayQuote(_) | Inquiry::Relay(_) | Inquiry::EndSponsored { .. }),
             )) => {
-                relays.spawn(node, &going, async move {
+                lanes.relays.spawn(node, &going, async move {
                     let reply = Box::pin(services.gasless.answer(node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
             }
-            Some(Request::Inquiry(Inquiry::Confidential)) => attesting.spawn(node, &going, async move {
-                Box::pin(services.confidential.serve(node, stream)).await;
-            }),
+            Some(Request::Inquiry(Inquiry::Confidential)) => {
+                lanes.attesting.spawn(node, &going, async move {
+                    Box::pin(services.confidential.serve(node, stream)).await;
+                })
+            }
             Some(Request::Inquiry(Inquiry::ReservedOffer { bid })) => {
-                holders.spawn(node, &going, async move {
+                lanes.holders.spawn(node, &going, async move {
                     let reply = match &services.reserved.issuer {
                         Some(issuer) => Box::pin(issuer.offer_for(bid)).await,
                         None => Reply::Refused("this node sells no machines".to_owned()),
@@ -172,13 +169,14 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
                 | Inquiry::Replicas { .. }
                 | Inquiry::AwaitRequest { .. }),
             )) => {
-                let lane = if matches!(inquiry, Inquiry::AwaitRequest { .. }) { polls } else { routing };
+                let is_poll = matches!(inquiry, Inquiry::AwaitRequest { .. });
+                let lane = if is_poll { &lanes.polls } else { &lanes.routes };
                 lane.spawn(node, &going, async move {
                     let reply = Box::pin(answer_about_access(&services, node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
             }
-            Some(request) => moving.spawn(node, &going, async move {
+            Some(request) => lanes.moves.spawn(node, &going, async move {
                 let provider = services.provider.as_deref();
                 Box::pin(services.migrations.take(provider, node, request, stream)).await;
             }),
@@ -200,7 +198,7 @@ struct Lanes {
     asks: Lane,
     /// Where a machine is, and what it says: who has paid for one waits for no ask.
     tenants: Lane,
-    /// What others ask by a role: letting one in takes a login, and strangers cost questions to the chain.
+    /// What others ask by a role: letting one in takes a login, and untrusted peers cost questions to the chain.
     granted: Lane,
     /// Quotes may be many for one bid.
     quotes: Lane,
@@ -230,12 +228,12 @@ impl Default for Lanes {
     fn default() -> Self {
         Self {
             orders: Lane::new("orders", 1_024, 256),
-            synced: Lane::new("batches of orders", MOST_BATCHES, MOST_BATCHES),
+            synced: Lane::new("batches of orders", MAX_BATCHES, MAX_BATCHES),
             asks: Lane::new("asks", 32, 8),
             tenants: Lane::new("questions about machines", 64, 16),
             granted: Lane::new("requests by a role", 32, 8),
             quotes: Lane::new("quotes", 64, 16),
-            streams: Lane::new("streams to machines", 8_192, MOST_OPENING),
+            streams: Lane::new("streams to machines", 8_192, MAX_OPENING),
             attestations: Lane::new("attestations", 1_024, 256),
             begun: Lane::new("streams for machines that move", 1_024, 16),
             moves: Lane::new("machines that move", 64, 16),
@@ -267,11 +265,10 @@ impl Lanes {
 }
 
 /// Places for messages of one kind, of which no peer has more than its share.
-#[derive(Clone)]
 struct Lane {
     what: &'static str,
     room: Arc<Semaphore>,
-    most_of_one: usize,
+    max_per_peer: usize,
     taken: Arc<Mutex<HashMap<B256, usize>>>,
 }
 
@@ -283,8 +280,8 @@ struct Place {
 }
 
 impl Lane {
-    fn new(what: &'static str, most: usize, most_of_one: usize) -> Self {
-        Self { what, room: Arc::new(Semaphore::new(most)), most_of_one, taken: Arc::default() }
+    fn new(what: &'static str, max: usize, max_per_peer: usize) -> Self {
+        Self { what, room: Arc::new(Semaphore::new(max)), max_per_peer, taken: Arc::default() }
     }
 
     /// Runs `work` beside the loop if there is a place for the peer. A panic stops the node.
@@ -305,7 +302,7 @@ impl Lane {
 
     fn take(&self, peer: B256) -> Option<Place> {
         let mut taken = self.taken.lock();
-        if taken.get(&peer).is_some_and(|count| *count >= self.most_of_one) {
+        if taken.get(&peer).is_some_and(|count| *count >= self.max_per_peer) {
             return None;
         }
         let permit = Arc::clone(&self.room).try_acquire_owned().ok()?;
@@ -398,30 +395,28 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
         (_, TradeRequest::Granted { lease, voucher, action }) => {
             services.grants.take_granted(node, lease, voucher, action).await
         }
-        (None, _) => declined(DeclineCode::UnknownOffer, "this node sells nothing: it is not a provider"),
+        (None, _) => {
+            let detail = "this node sells nothing: it is not a provider";
+            TradeResponse::Declined(Decline::new(DeclineCode::UnknownOffer, detail))
+        }
         (Some(provider), TradeRequest::Ask { bid, spec, offer, manifest }) => {
             answer_to_ask(core, provider.admission.ask(node, bid, spec, offer, &manifest, None).await)
         }
         (Some(provider), TradeRequest::Buy { bid, spec, manifest, mandate }) => {
             let offer = mandate.order.offer;
-            answer_to_ask(
-                core,
-                provider.admission.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await,
-            )
+            let answer = provider.admission.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await;
+            answer_to_ask(core, answer)
         }
         (Some(_), TradeRequest::Present(jwt)) => credentials
             .take_presentation(node, &jwt)
             .await
             .map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted),
-        (Some(provider), TradeRequest::Access { lease }) => match provider.access(node, lease).await {
-            Ok(access) => TradeResponse::Access(access),
-            Err(decline) => TradeResponse::Declined(decline),
-        },
+        (Some(provider), TradeRequest::Access { lease }) => {
+            provider.access(node, lease).await.map_or_else(TradeResponse::Declined, TradeResponse::Access)
+        }
         (Some(provider), TradeRequest::Console { lease }) => {
-            match provider.machines.console_for(node, lease).await {
-                Ok(lines) => TradeResponse::Console(clean_lines(&lines)),
-                Err(decline) => TradeResponse::Declined(decline),
-            }
+            let console = provider.machines.console_for(node, lease).await;
+            console.map_or_else(TradeResponse::Declined, |lines| TradeResponse::Console(clean_lines(&lines)))
         }
         (Some(provider), TradeRequest::Send { lease, call }) => {
             let sent = provider.send_for(node, lease, call).await;
@@ -467,10 +462,6 @@ async fn answer_about_access(services: &Services, node: B256, inquiry: Inquiry) 
 fn answer_to_ask(core: &Core, answer: Result<Signed<Accept>, Decline>) -> TradeResponse {
     core.counters.ask(&answer);
     answer.map_or_else(TradeResponse::Declined, TradeResponse::Accept)
-}
-
-fn declined(code: DeclineCode, detail: &str) -> TradeResponse {
-    TradeResponse::Declined(Decline::new(code, detail))
 }
 
 #[cfg(test)]

@@ -105,12 +105,9 @@ impl Drain {
             let waits_until = notice.filter(|until| *until > self.core.now()).unwrap_or_default();
             remaining.push(Remaining { lease: promise.id, paid_until, leaves, state, waits_until });
         }
-        let is_ours = |lease: &ChainLease| lease.view.provider == self.core.account.maker();
-        for lease in self
-            .core
-            .store
-            .all_where(|one: &ChainLease| one.view.state == LeaseState::Active && is_ours(one))?
-        {
+        let us = self.core.account.maker();
+        let runs_here = |one: &ChainLease| one.view.state == LeaseState::Active && one.view.provider == us;
+        for lease in self.core.store.all_where(runs_here)? {
             if !promises::exists(&self.core.store, lease.id)? {
                 let state = "it stays: this node has lost its order".to_owned();
                 let paid_until = lease.view.funded_until.into();

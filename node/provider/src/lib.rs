@@ -242,7 +242,7 @@ impl Provider {
         }
         // Apart: an offer that waits for the chain must not hold up the end of a machine.
         tokio::join!(
-            self.keep_passing(Instant::now(), &stop),
+            self.keep_passing(&stop),
             Runner::every(PASS_INTERVAL, &stop).run("offers", || self.announce()),
             Runner::every(BACKEND_INTERVAL, &stop).run("the backend", || self.poll_backend()),
             Box::pin(self.offers.policies().run(&stop)),
@@ -257,8 +257,8 @@ impl Provider {
         );
     }
 
-    async fn keep_passing(&self, last_sweep: Instant, stop: &CancellationToken) {
-        let last_sweep = Mutex::new(last_sweep);
+    async fn keep_passing(&self, stop: &CancellationToken) {
+        let last_sweep = Mutex::new(Instant::now());
         let pass = || async {
             let sweep = last_sweep.lock().elapsed() >= ORPHAN_INTERVAL;
             let passed = self.pass(sweep).await;

@@ -138,10 +138,6 @@ impl Offers {
         }
     }
 
-    fn forget(&self, series: u64) {
-        self.signed.lock().remove(&series);
-    }
-
     /// The newest version stays: it tells what peers may still hold.
     fn forget_expired(&self, now: u64) {
         for versions in self.signed.lock().values_mut() {
@@ -189,7 +185,7 @@ impl Offers {
             let series = template.series;
             if template.cancelled && now > template.live_until {
                 self.core.store.remove::<OfferTemplate>(&template.key())?;
-                self.forget(series);
+                self.signed.lock().remove(&series);
                 continue;
             }
             if self.core.chain.deployment().is_market_v1() {

@@ -72,19 +72,13 @@ pub async fn transact(core: &Core, call: Call, id: B256) -> Result<(), EngineErr
     let gives_up = matches!(call, Call::Abort { .. } | Call::ProviderClose { .. });
     let sent = core.account.execute(call).await;
     follower::refresh_lease(core, id).await?;
-    match sent {
-        Ok(report) => {
-            let tx = report.hash;
-            let gas = report.gas_used;
-            tracing::info!(lease = %id, call = report.call, %tx, gas, "transaction confirmed");
-            if gives_up {
-                return Ok(());
-            }
-            // A lease whose promise was lost has no last error to clear.
-            update(&core.store, id, |p| p.trouble = None)
-        }
-        Err(error) => Err(error.into()),
+    let report = sent?;
+    tracing::info!(lease = %id, call = report.call, tx = %report.hash, gas = report.gas_used, "transaction confirmed");
+    if gives_up {
+        return Ok(());
     }
+    // A lease whose promise was lost has no last error to clear.
+    update(&core.store, id, |p| p.trouble = None)
 }
 
 pub(super) fn requester_of(bid: &Bid, unknown: bool) -> Requester {

@@ -22,7 +22,7 @@ const MAX_KEPT: usize = 32;
 /// Accounts that are read from the chain for the quotes of one bid.
 const MAX_READ: usize = 128;
 /// And of these, for makers without an order here that counts: anybody can invent any number, and nodes for them.
-const MAX_STRANGERS: usize = MAX_READ / 2;
+const MAX_UNTRUSTED: usize = MAX_READ / 2;
 /// And for one node that quotes: it has one maker, or a few. It may name any number of them.
 const MAX_READ_FOR_ONE: usize = 4;
 /// How long quotes are collected by default when no offer in the book fits.
@@ -36,12 +36,12 @@ struct Auction {
     /// Accounts that were read for each node that quoted.
     read: HashMap<B256, usize>,
     /// How many of them were of makers that nobody here knew.
-    strangers: usize,
+    untrusted: usize,
 }
 
 impl Auction {
     fn new(now: Instant) -> Self {
-        Self { since: now, quotes: Vec::new(), read: HashMap::new(), strangers: 0 }
+        Self { since: now, quotes: Vec::new(), read: HashMap::new(), untrusted: 0 }
     }
 
     /// How long quotes are still to be collected before anybody is asked.
@@ -53,11 +53,11 @@ impl Auction {
     fn may_read(&mut self, node: B256, is_known: bool) -> bool {
         let all: usize = self.read.values().sum();
         let of_one = self.read.get(&node).copied().unwrap_or_default();
-        let room = if is_known { all < MAX_READ } else { self.strangers < MAX_STRANGERS };
+        let room = if is_known { all < MAX_READ } else { self.untrusted < MAX_UNTRUSTED };
         let may = room && of_one < MAX_READ_FOR_ONE;
         if may {
             self.read.insert(node, of_one + 1);
-            self.strangers += usize::from(!is_known);
+            self.untrusted += usize::from(!is_known);
         }
         may
     }
@@ -192,7 +192,7 @@ impl Candidates {
         if purchase.policy.reservation.is_some() { 0 } else { self.floor }
     }
 
-    /// What the chain says of who quotes: from the book, or read for a bounded number of strangers.
+    /// What the chain says of who quotes: from the book, or read for a bounded number of untrusted peers.
     async fn quoting_maker(
         &self,
         purchase: &Purchase,
@@ -319,10 +319,10 @@ mod tests {
         let node = |n: u64| B256::left_padding_from(&n.to_be_bytes());
         assert_eq!((0..1_000).filter(|_| auction.may_read(node(0), false)).count(), MAX_READ_FOR_ONE);
         assert!(auction.may_read(node(1), false));
-        let strangers = (2..1_000).filter(|n| auction.may_read(node(*n), false)).count();
-        assert_eq!(strangers, MAX_STRANGERS - MAX_READ_FOR_ONE - 1);
+        let untrusted = (2..1_000).filter(|n| auction.may_read(node(*n), false)).count();
+        assert_eq!(untrusted, MAX_UNTRUSTED - MAX_READ_FOR_ONE - 1);
         let known = (1_000..2_000).filter(|n| auction.may_read(node(*n), true)).count();
-        assert_eq!(known, MAX_READ - MAX_STRANGERS, "who has an order here is still heard");
+        assert_eq!(known, MAX_READ - MAX_UNTRUSTED, "who has an order here is still heard");
         assert!(auction.read.len() <= MAX_READ);
     }
 

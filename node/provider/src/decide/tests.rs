@@ -230,7 +230,7 @@ fn a_reboot_is_done_once_and_on_what_runs() {
 }
 
 #[test]
-fn without_sight_of_the_chain_a_machine_is_stopped_not_removed_and_comes_back() {
+fn while_the_chain_is_unreachable_a_machine_is_stopped_not_removed_and_comes_back() {
     let now = u64::from(FUNDED_UNTIL) - 1;
     let active = |instance, offline| {
         step(Case { state: Some(LeaseState::Active), instance, now, offline, ..Case::default() })

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn without_sight_of_the_chain_it_is_stopped() {
+    fn while_the_chain_is_unreachable_it_is_stopped() {
         let offline = |machine| step(LeaseState::Active, machine, END - 1, true);
         assert_eq!(offline(Some(InstanceState::Running)), Step::Pause);
         assert_eq!(offline(Some(InstanceState::Stopped)), Step::Wait);

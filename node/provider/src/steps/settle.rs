@@ -40,8 +40,7 @@ impl Steps {
         match self.send_settlement(buyer, signer, call).await {
             Ok(report) => {
                 let tx = report.hash;
-                let gas = report.gas_used;
-                tracing::info!(lease = %id, %tx, gas, "settled what its buyer has ordered");
+                tracing::info!(lease = %id, %tx, gas = report.gas_used, "settled what its buyer has ordered");
                 failpoint::reach(&["provider.settle.mined"]);
                 self.reseller.note_bought(id, tx)?;
                 self.note_settled(id)

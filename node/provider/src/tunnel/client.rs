@@ -31,7 +31,7 @@ pub(crate) enum Client {
     Public(u16),
     /// Anybody, by a route that the lease's buyer has set.
     Routed,
-    /// A validator that is drawn to look whether the machine answers, by whichever node.
+    /// A validator that is drawn to check whether the machine answers, by whichever node.
     Prober(Address),
 }
 

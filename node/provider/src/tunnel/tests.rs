@@ -249,7 +249,7 @@ fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
 }
 
 #[test]
-fn one_validator_takes_one_place_at_the_door_for_probes() {
+fn one_validator_takes_one_place_at_the_probe_proxy() {
     let (tunnels, lease) = (Arc::new(Places::default()), B256::repeat_byte(1));
     let prober = |n: u8| Client::Prober(Address::repeat_byte(n));
     let first: Vec<Place> =

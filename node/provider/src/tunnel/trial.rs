@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_have_a_tenth_of_one_unit_at_most() {
+    fn untrusted_peers_have_a_tenth_of_one_unit_at_most() {
         let trials = Turns::default();
         let now = Instant::now();
         let unit = B256::repeat_byte(1);
