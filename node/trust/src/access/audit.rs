@@ -22,12 +22,12 @@ const READ_AT_REST: Duration = Duration::from_secs(600);
 const LEASES: usize = 100;
 /// Blocks after which the position in the chain is stored, also without news.
 const NOTED_EVERY: u64 = 1_000;
-/// Refusals that are noted in an hour: strangers shall not fill the disk.
-const MOST_REFUSALS: u64 = 60;
+/// Refusals that are noted in an hour: untrusted peers must not fill the disk.
+const MAX_REFUSALS: u64 = 60;
 const HOUR: u64 = 3_600;
 const MINUTE: u64 = 60;
 /// Uses that are remembered before those of earlier minutes are forgotten.
-const MOST_USES: usize = 1_024;
+const MAX_USES: usize = 1_024;
 
 /// A lease, who uses it, and for what.
 type Use = (B256, Address, String);
@@ -40,7 +40,7 @@ impl Uses {
     /// Whether one more is to be noted: how many like it were not since the last that was.
     fn count(&self, lease: B256, account: Address, action: &str, now: u64) -> Option<u64> {
         let mut noted = self.0.lock();
-        if noted.len() >= MOST_USES {
+        if noted.len() >= MAX_USES {
             noted.retain(|_, (at, _)| at.saturating_add(MINUTE) > now);
         }
         let (at, left_out) = noted.entry((lease, account, action.to_owned())).or_default();
@@ -55,10 +55,7 @@ impl Uses {
 
 /// How many refusals were noted in this hour.
 #[derive(Debug, Default)]
-struct Refusals(Mutex<Count>);
-
-#[derive(Debug, Default)]
-struct Count {
+struct Refusals {
     hour: u64,
     noted: u64,
     left_out: u64,
@@ -66,31 +63,31 @@ struct Count {
 
 impl Refusals {
     /// Whether one more is to be noted: how many before it were not.
-    fn count(&self, now: u64) -> Option<u64> {
-        let mut count = self.0.lock();
+    fn count(&mut self, now: u64) -> Option<u64> {
         let hour = now / HOUR;
-        if count.hour != hour {
-            (count.hour, count.noted) = (hour, 0);
+        if self.hour != hour {
+            self.hour = hour;
+            self.noted = 0;
         }
-        if count.noted >= MOST_REFUSALS {
-            count.left_out = count.left_out.saturating_add(1);
+        if self.noted >= MAX_REFUSALS {
+            self.left_out = self.left_out.saturating_add(1);
             return None;
         }
-        count.noted = count.noted.saturating_add(1);
-        Some(std::mem::take(&mut count.left_out))
+        self.noted = self.noted.saturating_add(1);
+        Some(std::mem::take(&mut self.left_out))
     }
 }
 
 /// Writes uses and refusals to the log, at a bounded rate.
 pub(super) struct AuditLog {
     core: Arc<Core>,
-    refusals: Refusals,
+    refusals: Mutex<Refusals>,
     uses: Uses,
 }
 
 impl AuditLog {
     pub(super) fn new(core: Arc<Core>) -> Self {
-        Self { core, refusals: Refusals::default(), uses: Uses::default() }
+        Self { core, refusals: Mutex::default(), uses: Uses::default() }
     }
 
     pub(super) fn note_use(
@@ -116,7 +113,7 @@ impl AuditLog {
         why: &str,
     ) {
         let at = self.core.now();
-        let Some(left_out) = self.refusals.count(at) else { return };
+        let Some(left_out) = self.refusals.lock().count(at) else { return };
         let event = AuditEvent::Refused { action: action.to_string(), node, why: clean_text(why), left_out };
         if let Err(error) =
             self.core.store.audit().append(vec![AuditNote { at, lease, account, event }], None)
@@ -209,8 +206,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_do_not_fill_the_log_and_what_was_left_out_is_said() {
-        let refusals = Refusals::default();
+    fn untrusted_peers_do_not_fill_the_log_and_what_was_left_out_is_said() {
+        let mut refusals = Refusals::default();
         let noted = (0..1_000).filter_map(|_| refusals.count(HOUR)).collect::<Vec<_>>();
         assert_eq!(noted, vec![0; 60]);
         assert_eq!(refusals.count(2 * HOUR), Some(940));

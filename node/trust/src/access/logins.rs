@@ -17,13 +17,13 @@ use sublet_store::Purchase;
 use tokio::sync::Semaphore;
 
 /// Logins that are prepared at a time.
-const MOST: usize = 8;
+const MAX_LOGINS: usize = 8;
 /// For so many seconds a key stands in the machine whose ssh server knows no certificates.
 const KEY_SECONDS: u32 = 60;
 /// What the machine is called to those who reach it by the tunnel alone.
 const HOST: &str = "machine.sublet";
 
-static LOGINS: Semaphore = Semaphore::const_new(MOST);
+static LOGINS: Semaphore = Semaphore::const_new(MAX_LOGINS);
 
 /// Lets the ssh key of `account` in to the machine of a lease, and says how it logs in.
 pub(super) async fn admit(

@@ -32,8 +32,8 @@ pub(super) struct Wanted {
     pub(super) is_up: bool,
 }
 
-/// All that is known.
-pub(super) struct Sight<'a> {
+/// The observed state.
+pub(super) struct Observed<'a> {
     pub(super) wanted: Vec<Wanted>,
     /// All machines of this engine, whatever their state.
     pub(super) machines: Vec<B256>,
@@ -66,44 +66,48 @@ pub(super) fn is_staying(host: &IApplication::HostView) -> bool {
     host.seats > 0 && host.freeAt == 0
 }
 
-pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
+pub(super) fn decide(observed: &Observed<'_>) -> Vec<Step> {
     let mut steps: Vec<Step> =
-        sight.wanted.iter().filter(|one| !one.is_up).map(|one| Step::Run(one.id)).collect();
+        observed.wanted.iter().filter(|one| !one.is_up).map(|one| Step::Run(one.id)).collect();
     let all_up = steps.is_empty();
     // Make before break: old workers serve until the new ones do, unless they stand in their way.
-    if all_up || sight.lacks_room {
-        let wanted: BTreeSet<B256> = sight.wanted.iter().map(|one| one.id).collect();
-        steps.extend(sight.machines.iter().filter(|id| !wanted.contains(*id)).map(|id| Step::Remove(*id)));
+    if all_up || observed.lacks_room {
+        let wanted: BTreeSet<B256> = observed.wanted.iter().map(|one| one.id).collect();
+        steps.extend(observed.machines.iter().filter(|id| !wanted.contains(*id)).map(|id| Step::Remove(*id)));
     }
-    let epoch = sight.epoch;
+    let epoch = observed.epoch;
     let is_drawing = epoch.drawBlock > 0;
-    if !sight.is_host {
-        if sight.is_leaving && sight.has_findings {
+    if !observed.is_host {
+        if observed.is_leaving && observed.has_findings {
             steps.push(Step::Attest);
         }
-        if sight.is_leaving && sight.is_drawn {
+        if observed.is_leaving && observed.is_drawn {
             steps.push(Step::Open(epoch.drawBlock));
-        } else if sight.is_leaving && !is_drawing && is_epoch_overdue(epoch, sight.epoch_seconds, sight.now) {
+        } else if observed.is_leaving
+            && !is_drawing
+            && is_epoch_overdue(epoch, observed.epoch_seconds, observed.now)
+        {
             // Not sooner, so that a host that joins in its place is in the next epoch.
             steps.push(Step::Close);
         }
         return steps;
     }
-    if sight.must_resign {
+    if observed.must_resign {
         steps.push(Step::Resign);
         return steps;
     }
-    if sight.has_findings {
+    if observed.has_findings {
         steps.push(Step::Attest);
     }
-    if sight.is_drawn {
+    if observed.is_drawn {
         steps.push(Step::Open(epoch.drawBlock));
-    } else if all_up && !sight.is_reported && epoch.number > 0 && (!is_drawing || sight.is_draw_slow) {
+    } else if all_up && !observed.is_reported && epoch.number > 0 && (!is_drawing || observed.is_draw_slow) {
         steps.push(Step::Report);
     } else if !is_drawing
         && (epoch.number == 0
             || epoch.stale
-            || sight.now >= epoch.startedAt.saturating_add(sight.epoch_seconds).min(sight.round_ends_at))
+            || observed.now
+                >= epoch.startedAt.saturating_add(observed.epoch_seconds).min(observed.round_ends_at))
     {
         // The first epoch waits for seats: the contract knows.
         steps.push(Step::Close);
@@ -133,8 +137,8 @@ mod tests {
         B256::repeat_byte(n)
     }
 
-    fn sight<'a>(epoch: &'a IApplication::Epoch, wanted: &[(u8, bool)], machines: &[u8]) -> Sight<'a> {
-        Sight {
+    fn observed<'a>(epoch: &'a IApplication::Epoch, wanted: &[(u8, bool)], machines: &[u8]) -> Observed<'a> {
+        Observed {
             wanted: wanted.iter().map(|(n, is_up)| Wanted { id: id(*n), is_up: *is_up }).collect(),
             machines: machines.iter().map(|n| id(*n)).collect(),
             lacks_room: false,
@@ -155,21 +159,22 @@ mod tests {
     #[test]
     fn old_workers_go_once_the_new_ones_are_up_or_need_their_place() {
         let epoch = epoch();
-        assert_eq!(decide(&sight(&epoch, &[(1, false)], &[9])), [Step::Run(id(1))]);
-        let full = Sight { lacks_room: true, ..sight(&epoch, &[(1, false)], &[9]) };
+        assert_eq!(decide(&observed(&epoch, &[(1, false)], &[9])), [Step::Run(id(1))]);
+        let full = Observed { lacks_room: true, ..observed(&epoch, &[(1, false)], &[9]) };
         assert_eq!(decide(&full), [Step::Run(id(1)), Step::Remove(id(9))]);
-        assert_eq!(decide(&sight(&epoch, &[(1, true)], &[1, 9])), [Step::Remove(id(9))]);
-        assert_eq!(decide(&sight(&epoch, &[(1, true)], &[1])), []);
+        assert_eq!(decide(&observed(&epoch, &[(1, true)], &[1, 9])), [Step::Remove(id(9))]);
+        assert_eq!(decide(&observed(&epoch, &[(1, true)], &[1])), []);
     }
 
     #[test]
     fn only_workers_that_are_up_are_reported() {
         let epoch = epoch();
-        let unsaid = |wanted: &[(u8, bool)]| Sight { is_reported: false, ..sight(&epoch, wanted, &[1]) };
+        let unsaid =
+            |wanted: &[(u8, bool)]| Observed { is_reported: false, ..observed(&epoch, wanted, &[1]) };
         assert_eq!(decide(&unsaid(&[(1, false)])), [Step::Run(id(1))]);
         assert_eq!(decide(&unsaid(&[(1, true)])), [Step::Report]);
         assert_eq!(
-            decide(&Sight { machines: Vec::new(), ..unsaid(&[]) }),
+            decide(&Observed { machines: Vec::new(), ..unsaid(&[]) }),
             [Step::Report],
             "a host in reserve"
         );
@@ -178,7 +183,8 @@ mod tests {
     #[test]
     fn a_host_that_has_left_removes_everything_and_says_nothing() {
         let epoch = epoch();
-        let gone = Sight { is_host: false, is_reported: false, now: 9_999, ..sight(&epoch, &[], &[1, 2]) };
+        let gone =
+            Observed { is_host: false, is_reported: false, now: 9_999, ..observed(&epoch, &[], &[1, 2]) };
         assert_eq!(decide(&gone), [Step::Remove(id(1)), Step::Remove(id(2))]);
     }
 
@@ -186,12 +192,12 @@ mod tests {
     fn a_leaving_host_ends_an_epoch_that_nobody_else_ends() {
         let mut epoch = epoch();
         let leaving = |epoch: &IApplication::Epoch, now, is_drawn| {
-            decide(&Sight {
+            decide(&Observed {
                 is_host: false,
                 is_leaving: true,
                 now,
                 is_drawn,
-                ..sight(epoch, &[(1, true)], &[1])
+                ..observed(epoch, &[(1, true)], &[1])
             })
         };
         assert_eq!([1_199, 1_200].map(|now| leaving(&epoch, now, false)), [vec![], vec![Step::Close]]);
@@ -205,30 +211,31 @@ mod tests {
     #[test]
     fn hosts_show_what_validators_agree_on_whatever_else_there_is_to_do() {
         let epoch = epoch();
-        let news = Sight { has_findings: true, ..sight(&epoch, &[(1, false)], &[]) };
+        let news = Observed { has_findings: true, ..observed(&epoch, &[(1, false)], &[]) };
         assert_eq!(decide(&news), [Step::Run(id(1)), Step::Attest]);
-        let left = Sight { is_host: false, is_leaving: true, ..news };
+        let left = Observed { is_host: false, is_leaving: true, ..news };
         assert_eq!(decide(&left), [Step::Run(id(1)), Step::Attest], "its last epoch is paid too");
-        assert_eq!(decide(&Sight { is_leaving: false, ..left }), [Step::Run(id(1))]);
+        assert_eq!(decide(&Observed { is_leaving: false, ..left }), [Step::Run(id(1))]);
     }
 
     #[test]
     fn an_epoch_that_began_early_ends_with_its_round() {
         let epoch = epoch();
-        let at = |round_ends_at| decide(&Sight { round_ends_at, ..sight(&epoch, &[], &[]) });
+        let at = |round_ends_at| decide(&Observed { round_ends_at, ..observed(&epoch, &[], &[]) });
         assert_eq!([1_051, 1_050].map(at), [vec![], vec![Step::Close]]);
     }
 
     #[test]
     fn an_epoch_ends_in_time_or_when_it_is_stale_and_opens_after_its_block() {
         let mut epoch = epoch();
-        assert_eq!(decide(&Sight { now: 1_100, ..sight(&epoch, &[], &[]) }), [Step::Close]);
+        assert_eq!(decide(&Observed { now: 1_100, ..observed(&epoch, &[], &[]) }), [Step::Close]);
         epoch.stale = true;
-        assert_eq!(decide(&sight(&epoch, &[], &[])), [Step::Close]);
+        assert_eq!(decide(&observed(&epoch, &[], &[])), [Step::Close]);
         epoch.drawBlock = 50;
-        assert_eq!(decide(&sight(&epoch, &[], &[])), []);
-        assert_eq!(decide(&Sight { is_drawn: true, ..sight(&epoch, &[], &[]) }), [Step::Open(50)]);
-        let unsaid = |is_draw_slow| Sight { is_reported: false, is_draw_slow, ..sight(&epoch, &[], &[]) };
+        assert_eq!(decide(&observed(&epoch, &[], &[])), []);
+        assert_eq!(decide(&Observed { is_drawn: true, ..observed(&epoch, &[], &[]) }), [Step::Open(50)]);
+        let unsaid =
+            |is_draw_slow| Observed { is_reported: false, is_draw_slow, ..observed(&epoch, &[], &[]) };
         assert_eq!([false, true].map(|slow| decide(&unsaid(slow))), [vec![], vec![Step::Report]]);
     }
 }

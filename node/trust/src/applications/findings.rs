@@ -16,7 +16,7 @@ use super::{known::terms, plan::Plan, visits::Applications};
 use crate::uptime::{agreed, draw, epoch_of, slash};
 
 /// Findings of one transaction. With 48 signatures each and 2,000 hosts, so many stay within the gas cap of EIP-7825.
-const MOST_AT_ONCE: usize = 8;
+const MAX_AT_ONCE: usize = 8;
 
 /// An epoch's number and a worker's id. That id is the same throughout a round, but each epoch is paid by a finding of its own.
 type Key = (u32, B256);
@@ -82,7 +82,7 @@ impl Findings {
         let state = self.state.lock();
         let now = self.core.chain.newest().head.timestamp;
         let ready = state.findings.iter().filter(|(_, (_, finding))| finding.slot <= now);
-        ready.take(MOST_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()
+        ready.take(MAX_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()
     }
 
     /// Shows the treasury what is not known there yet.

@@ -94,7 +94,7 @@ impl Health {
         }
     }
 
-    /// Whether a failure that is reported has kept the workers from being looked at.
+    /// Whether a failure that is reported has kept the workers from being polled.
     fn is_blind(&self) -> bool {
         self.failures.get(&Task::Pass).is_some_and(|(since, _)| since.elapsed() >= REPORT_FAILURE_AFTER)
             && self.observed_at.is_none_or(|at| at.elapsed() >= REPORT_FAILURE_AFTER)
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_worker_that_is_no_longer_looked_at_gives_way_to_the_reason() {
+    async fn a_worker_that_is_no_longer_polled_gives_way_to_the_reason() {
         let mut health = Health::default();
         health.observe([(WORKER, "web-1-1")].into_iter(), &[WORKER]);
         health.note(Task::Pass, Some("no document".to_owned()));

@@ -41,9 +41,9 @@ const FAILURE_LASTS: Duration = Duration::from_secs(2);
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
 const WORK_SLACK: Duration = Duration::from_secs(5);
 /// A question is two numbers, an answer is a hash or a few words.
-const MOST_ASKED: u64 = 32;
-const MOST_ANSWERED: u64 = 256;
-/// How long a stranger may think about his question.
+const MAX_ASKED: u64 = 32;
+const MAX_ANSWERED: u64 = 256;
+/// How long an untrusted peer may take to send its question.
 const QUESTION_LIMIT: Duration = Duration::from_secs(5);
 /// For the first block of a slot.
 const BLOCK_LIMIT: u32 = 30;
@@ -121,10 +121,7 @@ impl Inside {
     }
 
     async fn ask(&self, machine: B256, test: &Probe, secret: B256, believed: Duration) -> String {
-        let answers = {
-            let mut machines = self.machines.lock();
-            Arc::clone(machines.entry(machine).or_default())
-        };
+        let answers = Arc::clone(self.machines.lock().entry(machine).or_default());
         let mut answers = answers.lock().await;
         if let Some(known) = answers.get(test).filter(|known| known.serves(test, secret, believed)) {
             return known.said.clone();
@@ -157,20 +154,11 @@ impl Inside {
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
     ) {
         let mut asked = String::new();
-        let question = async {
-            BufReader::new((&mut stream).take(MOST_ASKED)).read_line(&mut asked).await?;
-            io::Result::Ok(())
-        };
-        if !matches!(timeout(QUESTION_LIMIT, question).await, Ok(Ok(()))) {
-            return;
-        }
-        let numbers = asked.trim_end().split_once(' ');
-        let numbers =
-            numbers.and_then(|(test, slot)| Some((test.parse::<usize>().ok()?, slot.parse().ok()?)));
-        let Some((Some(test), slot)) = numbers.map(|(test, slot): (_, u64)| (own.tests.get(test), slot))
-        else {
-            return;
-        };
+        let mut question = BufReader::new((&mut stream).take(MAX_ASKED));
+        let Ok(Ok(_)) = timeout(QUESTION_LIMIT, question.read_line(&mut asked)).await else { return };
+        let Some((number, slot)) = asked.trim_end().split_once(' ') else { return };
+        let Some(test) = number.parse::<usize>().ok().and_then(|at| own.tests.get(at)) else { return };
+        let Ok(slot) = slot.parse::<u64>() else { return };
         let said = match test {
             Probe::Command(_) => self.ask(own.machine, test, B256::ZERO, BELIEVED).await,
             Probe::Work(_) if own.is_now(core.now(), slot) => match secret(core, worker, slot).await {
@@ -179,7 +167,7 @@ impl Inside {
             },
             _ => return,
         };
-        // Or he has left.
+        // The peer may have left.
         let _ = stream.write_all(format!("{}\n", said.replace('\n', " ")).as_bytes()).await;
         let _ = stream.shutdown().await;
     }
@@ -230,7 +218,7 @@ pub(super) async fn ask(
         stream.write_all(format!("{number} {slot}\n").as_bytes()).await?;
         stream.flush().await?;
         let mut answer = String::new();
-        BufReader::new((&mut stream).take(MOST_ANSWERED)).read_line(&mut answer).await?;
+        BufReader::new((&mut stream).take(MAX_ANSWERED)).read_line(&mut answer).await?;
         io::Result::Ok(answer)
     };
     let answer = match timeout(limit, exchange).await {

@@ -31,11 +31,11 @@ use super::{
 use crate::{confidential::WorkerReports, uptime::Judged};
 
 /// Peers that may be connected to workers at a time without showing that they are drawn.
-const MOST_VISITORS: usize = 64;
+const MAX_CLIENTS: usize = 64;
 /// Places that each drawn validator has for a worker: its last test may not be closed yet when its next begins.
 const RESERVED: usize = 4;
 /// Slots of workers of which attestations are remembered.
-const MOST_SLOTS: usize = 16_384;
+const MAX_SLOTS: usize = 16_384;
 
 /// How committees for workers are drawn, and how many of one must agree: the treasuries have the same numbers.
 pub(super) fn terms(version: Version) -> Judged {
@@ -43,18 +43,23 @@ pub(super) fn terms(version: Version) -> Judged {
         Version::First => (16, 24),
         Version::Second => (48, 71),
     };
-    let window = 0;
-    let slot = 0;
-    let latency_ms = u32::MAX;
-    let terms =
-        SlaTerms { uptime_bps: 10_000, window, slot, quorum, committee, latency_ms, pay_bps: 0, lot: 1 };
+    let terms = SlaTerms {
+        uptime_bps: 10_000,
+        window: 0,
+        slot: 0,
+        quorum,
+        committee,
+        latency_ms: u32::MAX,
+        pay_bps: 0,
+        lot: 1,
+    };
     Judged { version, terms }
 }
 
 /// All that is known.
 pub struct Workers {
     known: Mutex<Known>,
-    visitors: Arc<Semaphore>,
+    clients: Arc<Semaphore>,
 }
 
 #[derive(Default)]
@@ -96,7 +101,7 @@ enum Target {
 
 impl Default for Workers {
     fn default() -> Self {
-        Self { known: Mutex::default(), visitors: Arc::new(Semaphore::new(MOST_VISITORS)) }
+        Self { known: Mutex::default(), clients: Arc::new(Semaphore::new(MAX_CLIENTS)) }
     }
 }
 
@@ -105,36 +110,41 @@ impl Workers {
     pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
         let mut known = self.known.lock();
         known.heard.retain(|(_, worker)| all.contains_key(worker));
-        (known.inside, known.own, known.all) = (Some(Arc::clone(inside)), own, all);
+        known.inside = Some(Arc::clone(inside));
+        known.own = own;
+        known.all = all;
     }
 
-    /// The length of a worker's slots, seconds, and how its committees are drawn, if it runs here.
-    pub(crate) fn committee_terms(&self, worker: B256) -> Option<(u32, Judged)> {
-        self.known.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, terms(own.version)))
+    /// How a worker's committees are drawn, with the length of its slots, if it runs here.
+    pub(crate) fn committee_terms(&self, worker: B256) -> Option<Judged> {
+        let known = self.known.lock();
+        let own = known.own.get(&worker)?;
+        let mut judged = terms(own.version);
+        judged.terms.slot = slot_at(own.epoch_seconds, 0).1;
+        Some(judged)
     }
 
     /// The way to what is tested of a worker, if it is one that runs here. `drawn` is a validator of its committee.
     pub(crate) fn visit(&self, request: &TunnelRequest, drawn: Option<Address>) -> Option<Visit> {
         let mut known = self.known.lock();
         let own = known.own.get(&request.lease)?.clone();
-        let tests = own.tests.iter();
         let (to, is_tested) = match request.target {
             TunnelTarget::Port(agent::PORT) if own.is_confidential => (Target::Report, true),
             TunnelTarget::Port(port) => {
-                let here = tests.filter(|test| test.port() == Some(port));
+                let here = own.tests.iter().filter(|test| test.port() == Some(port));
                 let questions: Vec<_> = here.map(Probe::question).collect();
                 let is_tested = !questions.is_empty();
                 (Target::Port(port, questions), is_tested)
             }
             TunnelTarget::Trial => {
-                (Target::Inside(request.lease), { tests }.any(|test| test.port().is_none()))
+                (Target::Inside(request.lease), own.tests.iter().any(|test| test.port().is_none()))
             }
             _ => return None,
         };
         let inside = Arc::clone(known.inside.as_ref().filter(|_| is_tested)?);
         known.reserved.retain(|_, places| places.available_permits() < RESERVED);
         let places = match drawn {
-            None => &self.visitors,
+            None => &self.clients,
             Some(validator) => &*known
                 .reserved
                 .entry((request.lease, validator))
@@ -152,7 +162,7 @@ impl Workers {
         }
         known.heard.insert((attestation.slot, attestation.lease));
         known.has_news = true;
-        while known.heard.len() > MOST_SLOTS {
+        while known.heard.len() > MAX_SLOTS {
             known.heard.pop_first();
         }
     }
@@ -174,7 +184,7 @@ impl Workers {
 }
 
 impl Visit {
-    /// Says whether the worker's port is open, and carries the visitor there; or asks the worker for him.
+    /// Says whether the worker's port is open, and carries the client there; or asks the worker on its behalf.
     pub(crate) async fn answer(
         self,
         core: &Core,
@@ -218,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_reach_tested_ports_of_workers_and_nothing_else() {
+    fn untrusted_peers_reach_tested_ports_of_workers_and_nothing_else() {
         let (worker, machine) = (B256::repeat_byte(1), B256::repeat_byte(2));
         let place = WorkerPlace { host: Address::ZERO, seat: 0, round: 1 };
         let inside = inside();
@@ -238,15 +248,12 @@ mod tests {
         assert!(!reaches(worker, TunnelTarget::Port(22)), "not tested");
         assert!(!reaches(worker, TunnelTarget::Console));
         assert!(!reaches(machine, TunnelTarget::Port(80)), "machines have other names");
-        let visits: Vec<_> = (0..MOST_VISITORS)
+        let visits: Vec<_> = (0..MAX_CLIENTS)
             .map_while(|_| {
                 workers.visit(&TunnelRequest { lease: worker, target: TunnelTarget::Port(80) }, None)
             })
             .collect();
-        assert!(
-            visits.len() == MOST_VISITORS && !reaches(worker, TunnelTarget::Port(80)),
-            "no more at a time"
-        );
+        assert!(visits.len() == MAX_CLIENTS && !reaches(worker, TunnelTarget::Port(80)), "no more at a time");
         let as_drawn = |n| {
             let request = TunnelRequest { lease: worker, target: TunnelTarget::Port(80) };
             workers.visit(&request, Some(Address::repeat_byte(n)))
@@ -256,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_validator_has_one_word_on_a_slot_and_a_second_one_against_itself() {
+    fn a_validator_has_one_report_on_a_slot_and_a_second_one_against_itself() {
         let (worker, other) = (B256::repeat_byte(1), B256::repeat_byte(3));
         let place = WorkerPlace { host: Address::ZERO, seat: 0, round: 1 };
         let inside = inside();

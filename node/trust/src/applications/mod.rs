@@ -34,7 +34,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_adapter::{Instance, backend::Backend};
 use sublet_base::home::Home;
 use sublet_chain::{Application, Version, WorkerPlace};
@@ -47,7 +47,7 @@ use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    decide::{Sight, Step, Wanted, decide, is_staying},
+    decide::{Observed, Step, Wanted, decide, is_staying},
     error::ApplicationError,
     findings::Findings,
     health::Task,
@@ -62,10 +62,10 @@ pub use self::{
     watch::WorkerWatch,
 };
 
-/// How often everything is looked at without a new block: machines fail by themselves. An epoch lasts at least some of these.
+/// How often everything is polled without a new block: machines fail by themselves. An epoch lasts at least some of these.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
-/// After a new block it is looked at sooner: it may have dealt the seats, or changed what they run.
-const LEAST_INTERVAL: Duration = Duration::from_millis(100);
+/// After a new block it is polled sooner: it may have dealt the seats, or changed what they run.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the tests of a worker that is up are repeated. At every block, they would take a small machine's processor.
 const RETEST_INTERVAL: Duration = Duration::from_secs(10);
 /// The job of what committees have found; epochs and reports have zero.
@@ -95,6 +95,7 @@ pub struct Orchestrator {
     application: OnceCell<Application>,
     inside: Arc<Inside>,
     jobs: Arc<Jobs>,
+    /// What is behind the lock is changed in one go.
     state: Mutex<State>,
 }
 
@@ -102,7 +103,7 @@ pub struct Orchestrator {
 #[derive(Default)]
 struct State {
     plan: Option<Arc<Plan>>,
-    /// Workers that were up and answered their tests when they were last looked at.
+    /// Workers that were up and answered their tests when they were last polled.
     up: BTreeSet<B256>,
     /// When all of them were last tested.
     tested_at: Option<Instant>,
@@ -140,7 +141,7 @@ impl Reconciler for Passes<'_> {
     async fn trigger(&mut self) {
         let until = Instant::now() + PASS_INTERVAL;
         loop {
-            tokio::time::sleep(LEAST_INTERVAL).await;
+            tokio::time::sleep(MIN_INTERVAL).await;
             if Instant::now() >= until || self.engine.core.chain.newest().head.number != self.head {
                 return;
             }
@@ -195,22 +196,22 @@ impl Orchestrator {
             }
         };
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
-        let up = self.look_at(&plan, &machines).await;
+        let up = self.poll_workers(&plan, &machines).await;
         fitness.review_stalls(application, &epoch, &plan, &up).await?;
         let judged = self.findings.judge(&self.service, application.version, &epoch).await;
         let is_drawn = application.is_drawn(&epoch).await?;
         let has_findings = !self.findings.ready().is_empty();
-        // Last, because looking at machines takes time, in which the host may leave.
+        // Last, because polling machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
         let is_host = is_staying(&own);
         let must_resign = fitness.must_resign();
         let is_trapped = fitness.is_trapped(application, &own).await?;
         let steps = {
-            let state = self.lock();
+            let state = self.state.lock();
             let wanted = plan.seats.iter().map(|seat| Wanted { id: seat.id, is_up: up.contains(&seat.id) });
             let reported = state.reported.as_ref();
             let known = reported.filter(|(number, ids)| *number == epoch.number && plan.ids().is_subset(ids));
-            decide(&Sight {
+            decide(&Observed {
                 wanted: wanted.collect(),
                 machines: machines.iter().map(|machine| machine.lease).collect(),
                 lacks_room: plan.seats.iter().any(|seat| state.no_room.contains(&seat.id)),
@@ -238,7 +239,7 @@ impl Orchestrator {
     }
 
     fn note_health(&self, plan: &Plan, epoch: &Epoch, steps: &[Step], is_host: bool) {
-        let is_unpaid = is_host && self.lock().round.is_stalled(epoch, plan.epoch_seconds);
+        let is_unpaid = is_host && self.state.lock().round.is_stalled(epoch, plan.epoch_seconds);
         let down = plan.seats.iter().filter(|seat| steps.contains(&Step::Run(seat.id)));
         let jobs: Vec<B256> = steps.iter().map(|step| job_of(*step)).collect();
         let mut health = self.service.health.lock();
@@ -248,7 +249,7 @@ impl Orchestrator {
 
     /// Epochs only count up.
     fn follow(&self, epoch: &Epoch) -> Result<(), EngineError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if epoch.number < state.newest {
             return Err(ApplicationError::EndpointBehind { epoch: epoch.number, newest: state.newest }.into());
         }
@@ -261,7 +262,7 @@ impl Orchestrator {
     async fn plan(&self, application: &Application, epoch: &Epoch) -> Result<Arc<Plan>, EngineError> {
         let (release, artifacts) = application.artifacts().await?;
         self.service.fitness.forget_unfit_before(epoch.version, release);
-        let known = self.lock().plan.clone();
+        let known = self.state.lock().plan.clone();
         if let Some(plan) = known.filter(|plan| plan.is_for(epoch, release)) {
             return Ok(plan);
         }
@@ -308,16 +309,16 @@ impl Orchestrator {
             "the slots are assigned"
         );
         self.findings.forget_shown();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.plan = Some(Arc::clone(&plan));
         state.tested_at = None;
         Ok(plan)
     }
 
     /// Finds the workers that are up: their machines run, and pass the tests of their group.
-    async fn look_at(&self, plan: &Plan, machines: &[Instance]) -> BTreeSet<B256> {
+    async fn poll_workers(&self, plan: &Plan, machines: &[Instance]) -> BTreeSet<B256> {
         let trusted = &{
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if state.tested_at.is_some_and(|at| at.elapsed() < RETEST_INTERVAL) {
                 state.up.clone()
             } else {
@@ -343,7 +344,7 @@ impl Orchestrator {
             failing.is_none().then_some(seat.id)
         });
         let up: BTreeSet<B256> = futures::future::join_all(tried).await.into_iter().flatten().collect();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for seat in plan.seats.iter().filter(|seat| up.contains(&seat.id) && !state.up.contains(&seat.id)) {
             tracing::info!(worker = seat.name, id = %seat.id, "a worker is up");
         }
@@ -383,11 +384,6 @@ impl Orchestrator {
                 JobEnd::Failed
             })
         });
-    }
-
-    /// What is behind the lock is changed in one go.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
     }
 }
 

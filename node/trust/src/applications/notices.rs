@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{decide::is_staying, health::Exclusion};
 
 /// Announcements wait for a day at least.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const POLL_EVERY: Duration = Duration::from_secs(30);
 
 /// What changes when a host joins, leaves, withdraws, is expelled or is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,11 +67,11 @@ impl Notices {
         let is_epoch_ending = epoch.stale || epoch.drawBlock > 0;
         let standing =
             Standing { seats: own.seats, free_at: own.freeAt, is_present: own.present, is_epoch_ending };
-        if self.0.lock().read.is_some_and(|(at, then)| then == standing && at.elapsed() < LOOK_EVERY) {
+        if self.0.lock().read.is_some_and(|(at, then)| then == standing && at.elapsed() < POLL_EVERY) {
             return Ok(());
         }
         let token = core.chain.deployment().unit();
-        // In whole hours, so that the text does not change with each look.
+        // In whole hours, so that the text does not change with each poll.
         let until = |due_at: u64| format_duration(due_at.saturating_sub(core.now()) / 3_600 * 3_600);
         let mut notices = Vec::new();
         let is_host = is_staying(own);

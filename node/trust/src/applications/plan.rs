@@ -138,9 +138,16 @@ impl Context<'_> {
             provider: worker.host,
             traits: machine.traits.clone(),
         };
-        let tests = group.tests.clone();
-        let probes = group.probes();
-        Ok(Some(Seat { id, number: worker.seat, name, order, tests, probes, measurement, sealed }))
+        Ok(Some(Seat {
+            id,
+            number: worker.seat,
+            name,
+            order,
+            tests: group.tests.clone(),
+            probes: group.probes(),
+            measurement,
+            sealed,
+        }))
     }
 
     /// Why the first such group cannot run.

@@ -1,4 +1,4 @@
-//! Trying a worker's port, and what of it strangers may try.
+//! Trying a worker's port, and what of it untrusted peers may try.
 
 use std::{io, time::Duration};
 
@@ -15,10 +15,10 @@ const SILENCE: Duration = Duration::from_millis(500);
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// `HTTP/1.1 200`.
 const STATUS_BYTES: usize = 12;
-/// How long a stranger may stay.
+/// How long a client may stay.
 const VISIT_LIMIT: Duration = Duration::from_secs(15);
-/// What a stranger hears, bytes.
-const MOST_ANSWER: u64 = 1_024;
+/// What a client hears, bytes.
+const MAX_ANSWER: u64 = 1_024;
 
 /// Whether what is behind a connection does what its test wants.
 pub(super) async fn passes(probe: &Probe, stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> bool {
@@ -37,13 +37,14 @@ pub(super) async fn passes(probe: &Probe, stream: &mut (impl AsyncRead + AsyncWr
     matches!(timeout(ANSWER_LIMIT, asked).await, Ok(Ok(true)))
 }
 
-/// Carries a stranger to a tested port: the questions of its tests and the beginning of an answer, and nothing else.
+/// Carries a client to a tested port: the questions of its tests and the beginning of an answer, and nothing else.
 pub(super) async fn visit(
-    stranger: impl AsyncRead + AsyncWrite + Unpin,
+    client: impl AsyncRead + AsyncWrite + Unpin,
     machine: Connection,
     questions: &[Vec<u8>],
 ) {
-    let ((mut asked, mut answered), (answers, mut asks)) = (split(stranger), split(machine));
+    let (mut asked, mut answered) = split(client);
+    let (answers, mut asks) = split(machine);
     let ask = async {
         let mut said = Vec::new();
         loop {
@@ -58,11 +59,11 @@ pub(super) async fn visit(
         }
     };
     let answer = async {
-        copy(&mut answers.take(MOST_ANSWER), &mut answered).await?;
+        copy(&mut answers.take(MAX_ANSWER), &mut answered).await?;
         answered.shutdown().await
     };
     let visit = async {
-        // How it ended, the stranger sees.
+        // How it ended, the client sees.
         tokio::select! {
             _ = ask => {}
             _ = answer => {}
@@ -91,37 +92,37 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_worker_is_up_when_it_answers_well_and_strangers_ask_nothing_else() {
+    async fn a_worker_is_up_when_it_answers_well_and_clients_ask_nothing_else() {
         let probe: Probe = "http 80 /health".parse().unwrap();
         for (answer, is_up) in [("HTTP/1.1 200 OK\r\n\r\nfine", true), ("HTTP/1.1 503 No\r\n\r\n", false)] {
-            let ((mut stranger, door), (inside, machine)) = (duplex(256), duplex(256));
+            let ((mut client, proxy), (inside, machine)) = (duplex(256), duplex(256));
             let questions = [probe.question()];
-            let looked = async {
-                let found = passes(&probe, &mut stranger).await;
+            let probed = async {
+                let found = passes(&probe, &mut client).await;
                 // The next request would be another one.
-                let _ = stranger.write_all(b"GET /secret HTTP/1.0\r\n\r\n").await;
+                let _ = client.write_all(b"GET /secret HTTP/1.0\r\n\r\n").await;
                 found
             };
             let (found, (), said) =
-                tokio::join!(looked, visit(door, Box::new(inside), &questions), serve(machine, answer));
+                tokio::join!(probed, visit(proxy, Box::new(inside), &questions), serve(machine, answer));
             assert_eq!((found, said), (is_up, probe.question()), "{answer}");
         }
     }
 
     #[tokio::test]
     async fn an_open_port_may_be_silent_and_a_closed_one_is_closed() {
-        let (mut stranger, machine) = duplex(64);
-        assert!(passes(&Probe::SSH, &mut stranger).await, "silent");
+        let (mut client, machine) = duplex(64);
+        assert!(passes(&Probe::SSH, &mut client).await, "silent");
         drop(machine);
-        assert!(!passes(&Probe::SSH, &mut stranger).await, "closed");
-        let ((mut stranger, door), (inside, machine)) = (duplex(64), duplex(64));
+        assert!(!passes(&Probe::SSH, &mut client).await, "closed");
+        let ((mut client, proxy), (inside, machine)) = (duplex(64), duplex(64));
         let login = async {
-            stranger.write_all(b"SSH-2.0-me\r\n").await.unwrap();
-            stranger.read_u8().await
+            client.write_all(b"SSH-2.0-me\r\n").await.unwrap();
+            client.read_u8().await
         };
         let questions = [Vec::new()];
         let (heard, (), said) =
-            tokio::join!(login, visit(door, Box::new(inside), &questions), serve(machine, ""));
+            tokio::join!(login, visit(proxy, Box::new(inside), &questions), serve(machine, ""));
         assert!(heard.is_err() && said.is_empty(), "nobody logs in this way");
     }
 }

@@ -21,7 +21,7 @@ use super::{
 use crate::{applications::error::ApplicationError, confidential::Assigned};
 
 /// Workers that one transaction reports: some 100,000 gas each the first time.
-const MOST_REPORTS: usize = 100;
+const MAX_REPORTS: usize = 100;
 
 impl Orchestrator {
     pub(super) async fn take(
@@ -67,7 +67,7 @@ impl Orchestrator {
                 plan.wait_for_turn(self.core.chain.address(), epoch.number).await;
                 let done = application.send(Contract::closeEpochCall {}).await;
                 if done.as_ref().is_err_and(|error| error.revert_name() == Some("NotDue")) {
-                    self.lock().round.note_refusal(self.core.now());
+                    self.state.lock().round.note_refusal(self.core.now());
                 }
                 Ok(done.map(drop)?)
             }
@@ -118,14 +118,14 @@ impl Orchestrator {
                 self.adapter.list().await?.into_iter().filter(|machine| machine.lease != seat.id);
             let all = others.try_fold(seat.order.unit, |sum, machine| sum.checked_add(&machine.total));
             if !all.is_some_and(|all| capacity.covers(&all)) {
-                self.lock().no_room.insert(seat.id);
+                self.state.lock().no_room.insert(seat.id);
                 return Err(ApplicationError::NoRoom { worker: seat.name.clone() }.into());
             }
         }
         failpoint::reach(&["infra.run"]);
         let done = self.adapter.provision(&seat.order).await;
         if done.as_ref().is_err_and(|error| error.kind() == ErrorKind::Quota) {
-            self.lock().no_room.insert(seat.id);
+            self.state.lock().no_room.insert(seat.id);
         }
         Ok(done.map(drop)?)
     }
@@ -148,14 +148,13 @@ impl Orchestrator {
             })
         };
         let reports = plan.seats.iter().map(report).collect::<Result<Vec<_>, EngineError>>()?;
-        let node = self.core.node;
-        let parts = reports.chunks(MOST_REPORTS).map(<[_]>::to_vec);
+        let parts = reports.chunks(MAX_REPORTS).map(<[_]>::to_vec);
         // Who has nothing but reserves says that too.
         for reports in parts.chain(reports.is_empty().then(Vec::new)) {
-            application.report(epoch.number, node, reports).await?;
+            application.report(epoch.number, self.core.node, reports).await?;
         }
         failpoint::reach(&["infra.reported"]);
-        self.lock().reported = Some((epoch.number, plan.ids()));
+        self.state.lock().reported = Some((epoch.number, plan.ids()));
         Ok(())
     }
 }

@@ -58,8 +58,8 @@ struct Unfit {
 }
 
 /// Whether the misses that can still come would burn a stake.
-fn is_at_risk(misses: u32, most_misses: u8) -> bool {
-    most_misses > 0 && misses.saturating_add(ROUNDS_LEFT) >= most_misses.into()
+fn is_at_risk(misses: u32, max_misses: u8) -> bool {
+    max_misses > 0 && misses.saturating_add(ROUNDS_LEFT) >= max_misses.into()
 }
 
 /// Whether trying again cannot help.

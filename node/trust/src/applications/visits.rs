@@ -89,18 +89,17 @@ impl Applications {
     /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
     /// of its committee always.
     async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {
-        let workers = &self.workers;
         let drawn = match shown {
             Shown::Nothing => None,
             Shown::Pass(_) => return None,
             Shown::Voucher(voucher) => {
-                let (slot, terms) = workers.committee_terms(request.lease)?;
+                let terms = self.workers.committee_terms(request.lease)?;
                 let validator = self.uptime.registry.validator(node, voucher).await.ok()?;
                 let is_drawn =
-                    self.uptime.registry.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
+                    self.uptime.registry.is_drawn_now(request.lease, &terms, validator).await.ok()?;
                 Some(is_drawn.then_some(validator)?)
             }
         };
-        workers.visit(request, drawn)
+        self.workers.visit(request, drawn)
     }
 }

@@ -4,7 +4,7 @@
 //!  chain ──▶ applications, epochs, seats ──▶ committee of (worker, slot) ──▶ the group's tests, through the host's node ──▶ sign ──▶ gossip
 //! ```
 //!
-//! A worker is looked at once its host has said in this epoch that it is up, and without that from the middle of the epoch on.
+//! A worker is polled once its host has said in this epoch that it is up, and without that from the middle of the epoch on.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -37,16 +37,16 @@ use crate::{
     uptime::{UptimeService, committee_of, epoch_of},
 };
 
-/// How often it is looked for workers whose turn it is.
+/// How often this node checks which workers are due.
 const PASS: Duration = Duration::from_secs(2);
-/// Passes between two looks at the chain.
+/// Passes between two polls of the chain.
 const CHAIN_PASSES: u32 = 3;
-/// Applications that are read in one look at the chain. All take turns, so that new ones push no old one out.
+/// Applications that are read in one poll of the chain. All take turns, so that new ones push no old one out.
 const READ_AT_ONCE: usize = 64;
 /// For so long what was read of an epoch is trusted beyond that epoch's time.
 const FRESH: Duration = Duration::from_secs(30);
 /// For all tests of a worker.
-const LOOK_LIMIT: Duration = Duration::from_secs(60);
+const POLL_LIMIT: Duration = Duration::from_secs(60);
 /// Some work is asked for by the whole committee within so many seconds: its time counts from the first who asks.
 const WORK_SPREAD: u32 = 3;
 
@@ -57,8 +57,8 @@ pub struct WorkerWatch {
     reports: Arc<WorkerReports>,
     buyer: Arc<Buyer>,
     jobs: Arc<Jobs>,
-    /// The last slot in which each worker was looked at.
-    looked: Mutex<HashMap<B256, u64>>,
+    /// The last slot in which each worker was polled.
+    polled: Mutex<HashMap<B256, u64>>,
 }
 
 /// An application in an epoch.
@@ -85,7 +85,7 @@ struct Worker {
 }
 
 /// When and where a worker is tried.
-struct Look {
+struct Poll {
     application: Application,
     epoch: u32,
     /// Its host's node.
@@ -137,7 +137,7 @@ impl Reconciler for Passes<'_> {
         if let Some(Ok(listed)) = &listed {
             for address in in_turn(listed, &mut self.next) {
                 // Whoever made it may have made it wrong: that keeps nobody from checking the others.
-                match self.watch.look_at(address, self.all.remove(&address)).await {
+                match self.watch.read_application(address, self.all.remove(&address)).await {
                     Ok(watched) => self.all.extend(watched.map(|watched| (address, watched))),
                     Err(error) => {
                         tracing::debug!(application = %address, %error, "cannot watch an application")
@@ -164,11 +164,11 @@ impl WorkerWatch {
             reports: Arc::clone(&service.reports),
             buyer,
             jobs: Jobs::new(stop),
-            looked: Mutex::default(),
+            polled: Mutex::default(),
         })
     }
 
-    /// Looks at workers until `stop`.
+    /// Polls workers until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         if !self.core.chain.deployment().companions.contains_key("treasury") {
             // This network has no such applications.
@@ -179,7 +179,7 @@ impl WorkerWatch {
         Runner::every(PASS, &stop).run("the workers that this validator checks", passes).await;
     }
 
-    async fn look_at(
+    async fn read_application(
         &self,
         address: Address,
         known: Option<Watched>,
@@ -243,46 +243,47 @@ impl WorkerWatch {
 
     async fn pass(self: &Arc<Self>, watched: &Watched, began: u64) -> Result<(), EngineError> {
         let now = self.core.now();
-        let key = self.core.account.key();
         let (slot, length) = slot_at(watched.epoch_seconds, now);
         if slot <= began || slot < watched.started_at || watched.is_stale(now) {
             return Ok(());
         }
         let terms = terms(watched.application.version);
         let committees = self.uptime.registry.committees(terms.version, epoch_of(slot)).await?;
-        self.looked.lock().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
+        self.polled.lock().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
         for worker in watched.workers.iter().filter(|worker| watched.is_due(worker, now)) {
             let is_ours = worker.place.host == self.core.chain.address();
             if is_ours || now < slot.saturating_add(self.moment(worker, slot, length)) {
                 continue;
             }
-            let is_drawn = committee_of(&committees, worker.id, slot, &terms).any(|(_, drawn)| drawn == key);
+            let is_drawn = committee_of(&committees, worker.id, slot, &terms)
+                .any(|(_, drawn)| drawn == self.core.account.key());
             // Nobody says two things of one slot.
-            if !is_drawn || self.looked.lock().get(&worker.id).is_some_and(|last| *last >= slot) {
+            if !is_drawn || self.polled.lock().get(&worker.id).is_some_and(|last| *last >= slot) {
                 continue;
             }
             let node = watched.hosts.get(&worker.place.host).map(|host| host.node).unwrap_or_default();
             let watch = Arc::clone(self);
             let id = worker.id;
             let worker = worker.clone();
-            let look =
-                Look { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
-            if self.jobs.try_start(id, async move { watch.look(&look, &worker).await }) {
-                self.looked.lock().insert(id, slot);
+            let poll =
+                Poll { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
+            if self.jobs.try_start(id, async move { watch.poll(&poll, &worker).await }) {
+                self.polled.lock().insert(id, slot);
             }
         }
         Ok(())
     }
 
-    /// When this node looks, in seconds of the slot: each validator at a moment of its own.
+    /// When this node polls, in seconds of the slot: each validator at a moment of its own.
     fn moment(&self, worker: &Worker, slot: u64, length: u32) -> u64 {
         let hash = keccak256([worker.id.as_slice(), self.core.node.as_slice(), &slot.to_be_bytes()].concat());
         let spread = if worker.has_work() { WORK_SPREAD } else { (length / 4).max(1) };
         (U256::from_be_bytes(hash.0) % U256::from(spread)).saturating_to()
     }
 
-    async fn look(&self, look: &Look, worker: &Worker) -> JobEnd {
-        let (begun, &Look { node, slot, .. }) = (Instant::now(), look);
+    async fn poll(&self, poll: &Poll, worker: &Worker) -> JobEnd {
+        let begun = Instant::now();
+        let Poll { node, slot, .. } = *poll;
         let failed = match self.judge(node, worker, slot).await {
             Ok(failed) => failed,
             Err(error) => {
@@ -293,7 +294,7 @@ impl WorkerWatch {
         // Who reaches nobody says nothing.
         let is_alone = !self.core.p2p.status().await.is_ok_and(|status| !status.peers.is_empty());
         let up = failed.is_none();
-        if !up && (is_alone || self.came_too_late(look, worker, begun.elapsed()).await) {
+        if !up && (is_alone || self.came_too_late(poll, worker, begun.elapsed()).await) {
             return JobEnd::Done;
         }
         let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
@@ -308,12 +309,12 @@ impl WorkerWatch {
     }
 
     /// Whether a host may rightly have refused: it removes workers in the next epoch, and does no work for a slot that is over.
-    async fn came_too_late(&self, look: &Look, worker: &Worker, took: Duration) -> bool {
-        let is_slot_over = self.core.now() >= look.slot.saturating_add(look.length.into());
-        if worker.has_work() && is_slot_over && took.as_secs() < u64::from(look.length / 2) {
+    async fn came_too_late(&self, poll: &Poll, worker: &Worker, took: Duration) -> bool {
+        let is_slot_over = self.core.now() >= poll.slot.saturating_add(poll.length.into());
+        if worker.has_work() && is_slot_over && took.as_secs() < u64::from(poll.length / 2) {
             return true;
         }
-        !look.application.ask(Contract::epochCall {}).await.is_ok_and(|epoch| epoch.number == look.epoch)
+        !poll.application.ask(Contract::epochCall {}).await.is_ok_and(|epoch| epoch.number == poll.epoch)
     }
 
     /// What is wrong with a worker, if anything is.
@@ -323,7 +324,7 @@ impl WorkerWatch {
     async fn judge(&self, node: B256, worker: &Worker, slot: u64) -> Result<Option<String>, EngineError> {
         let has_work = worker.has_work();
         let secret = if has_work { inside::secret(&self.core, worker.id, slot).await? } else { B256::ZERO };
-        let tried = timeout(LOOK_LIMIT, self.try_all(node, worker, slot, secret)).await;
+        let tried = timeout(POLL_LIMIT, self.try_all(node, worker, slot, secret)).await;
         let failed = tried.unwrap_or_else(|_| Ok(Some("no answer in time".to_owned())))?;
         if failed.is_some() && has_work && inside::secret(&self.core, worker.id, slot).await? != secret {
             return Err(ApplicationError::BlockReplaced.into());
@@ -339,12 +340,8 @@ impl WorkerWatch {
         secret: B256,
     ) -> Result<Option<String>, EngineError> {
         if let Some((sealed, machine)) = &worker.sealed {
-            let stream = match self
-                .buyer
-                .tunnels
-                .open_worker(node, worker.id, TunnelTarget::Port(agent::PORT))
-                .await
-            {
+            let target = TunnelTarget::Port(agent::PORT);
+            let stream = match self.buyer.tunnels.open_worker(node, worker.id, target).await {
                 Ok(stream) => stream,
                 Err(error) => return Ok(Some(format!("its report: {error}"))),
             };

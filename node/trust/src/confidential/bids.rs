@@ -167,7 +167,8 @@ impl BuyerHook for Tenant {
             return Err(ConfidentialError::NoLoginKey.into());
         }
         // Neither a reseller nor a migration's destination could show this machine's report.
-        (new.policy.no_sublet, new.policy.allow_evacuation) = (true, false);
+        new.policy.no_sublet = true;
+        new.policy.allow_evacuation = false;
         Ok(new)
     }
 

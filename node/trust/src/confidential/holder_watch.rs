@@ -49,15 +49,13 @@ impl HolderWatch {
     pub(super) fn findings(&self) -> Vec<(B256, String)> {
         let describe = |(lease, Poll { quorum, absent, .. }): (&B256, &Poll)| {
             let all = quorum.holders.len();
-            let needed = quorum.threshold;
             let left = all.saturating_sub(absent.len());
-            let absent = absent.join(", ");
-            (
-                *lease,
-                format!(
-                    "{left} of its {all} key holders answer, and a reboot needs {needed}; absent: {absent}"
-                ),
-            )
+            let what = format!(
+                "{left} of its {all} key holders answer, and a reboot needs {}; absent: {}",
+                quorum.threshold,
+                absent.join(", ")
+            );
+            (*lease, what)
         };
         let all = self.0.lock();
         all.iter()

@@ -24,7 +24,7 @@ use super::{
 };
 
 /// How often a machine is asked whether it is locked: its tenant may reboot it from inside.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The pause while a disk lacks shares.
 const UNLOCK_EVERY: Duration = Duration::from_secs(10);
 
@@ -119,16 +119,13 @@ impl Host {
             }
             Ok::<_, StoreError>(())
         };
-        Runner::every(LOOK_EVERY, &stop).draining(&jobs).run("confidential machines", pass).await;
+        Runner::every(POLL_EVERY, &stop).draining(&jobs).run("confidential machines", pass).await;
     }
 
     async fn reconcile(&self, promise: &Promise) -> JobEnd {
         let guest = self.hosted(promise.id);
-        let (Ok((DiskState::Locked, Some(record))), Some(launch)) =
-            (guest.status().await, launch_of(&promise.manifest))
-        else {
-            return JobEnd::Done;
-        };
+        let Ok((DiskState::Locked, Some(record))) = guest.status().await else { return JobEnd::Done };
+        let Some(launch) = launch_of(&promise.manifest) else { return JobEnd::Done };
         let courier = Courier { guest: &guest, holding: &self.holding, launch: &launch, seat: None };
         match courier.unlock(&record).await {
             Ok(()) => tracing::info!(lease = %promise.id, "its key holders have unlocked the machine's disk"),

@@ -62,7 +62,7 @@ pub trait Outside: Send + Sync {
     /// Fetches a path from the processor vendor's key distribution service.
     async fn fetch(&self, path: &str) -> io::Result<Vec<u8>>;
 
-    /// Downloads a worker's artifact from a URL that a stranger has chosen.
+    /// Downloads a worker's artifact from a URL that an untrusted party has chosen.
     async fn download(&self, url: &str, max_bytes: u64) -> io::Result<tokio::fs::File>;
 }
 

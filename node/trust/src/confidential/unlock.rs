@@ -43,7 +43,7 @@ impl Courier<'_> {
         record: &KeyRecord,
         request: impl Fn(u8, Sealed) -> agent::Request,
     ) -> Result<(), ConfidentialError> {
-        // The record is the machine's word: it must not make this node dial without bounds.
+        // The record is the machine's own claim: it must not make this node dial without bounds.
         record.quorum.check()?;
         let places = (0..=u8::MAX).zip(record.quorum.holders.iter().zip(&record.envelopes));
         let mut releases: FuturesUnordered<_> = places

@@ -68,9 +68,11 @@ impl WorkerHost {
         }
         let guest = Hosted { backend, endorser: &self.endorser, machine };
         self.record_boot(&guest, worker).await?;
-        let application = worker.application.address.into_array();
-        let host = self.core.chain.address().into_array();
-        let seat = Some(Seat { application: application.into(), host: host.into(), number: worker.seat });
+        let seat = Some(Seat {
+            application: worker.application.address.into_array().into(),
+            host: self.core.chain.address().into_array().into(),
+            number: worker.seat,
+        });
         let courier = Courier { guest: &guest, holding: &self.holding, launch: &sealed.seal.launch, seat };
         open_disk(&courier).await?;
         let start = || guest.ask(Request::Worker(WorkerRequest::Start(sealed.workload.clone())));

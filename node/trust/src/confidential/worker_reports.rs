@@ -29,7 +29,7 @@ const VISIT_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) struct WorkerReports {
     endorser: Arc<Endorser>,
     trusts_emulated: bool,
-    /// It is fair and visitors are bounded, so nobody's request starves.
+    /// It is fair and clients are bounded, so nobody's request starves.
     turns: Semaphore,
 }
 
@@ -38,7 +38,7 @@ impl WorkerReports {
         Self { endorser, trusts_emulated, turns: Semaphore::new(AT_ONCE) }
     }
 
-    /// As a host: answers a visitor's nonce.
+    /// As a host: answers a client's nonce.
     pub(crate) async fn show(
         &self,
         backend: &dyn Backend,
@@ -58,7 +58,7 @@ impl WorkerReports {
             write_message(&mut stream, &answer).await?;
             stream.shutdown().await
         };
-        // The visitor sees how it ended.
+        // The client sees how it ended.
         let _ = timeout(VISIT_LIMIT, visit).await;
     }
 

@@ -20,7 +20,7 @@ use sublet_store::HeldCredential;
 use super::Credentials;
 use crate::credentials::error::CredentialError;
 
-/// How long the word of an account and its node for each other holds, seconds: it is asked for anew.
+/// How long the credentials of an account and its node for each other hold, seconds: they are asked for anew.
 const VOUCHED_FOR: u64 = 86_400;
 /// A credential is valid from so many seconds before it is issued: its holder's node may reckon the chain's time behind this one's.
 const CLOCKS: u64 = 60;
@@ -158,13 +158,13 @@ impl Credentials {
             now: self.core.now(),
         };
         let held = self.core.store.all::<HeldCredential>()?;
-        let told = held.iter().filter_map(|held| telling_only(&held.jwt, names, &own));
-        let told: Vec<_> = told.take(MAX_PRESENTED).collect();
+        let disclosed = held.iter().filter_map(|held| telling_only(&held.jwt, names, &own));
+        let disclosed: Vec<_> = disclosed.take(MAX_PRESENTED).collect();
         // What is said of an operator's key is not said of the buyer.
-        if told.is_empty() || self.core.account.key() != self.core.account.maker() {
+        if disclosed.is_empty() || self.core.account.key() != self.core.account.maker() {
             return Ok(None);
         }
-        self.present(&told, &Did::Node(to).to_string(), &Did::Node(self.core.node).to_string())
+        self.present(&disclosed, &Did::Node(to).to_string(), &Did::Node(self.core.node).to_string())
             .await
             .map(Some)
     }
@@ -176,7 +176,7 @@ impl Credentials {
         self.sign_jwt(Presentation::to_sign(&holder, jwts, audience, nonce, times).map_err(refused)?).await
     }
 
-    /// The word of the wallet's key for the node, and that of the node for the account: whoever has both knows that one party
+    /// The credential of the wallet's key for the node, and that of the node for the account: whoever has both knows that one party
     /// is behind them, as an order says it.
     ///
     /// # Errors
@@ -242,11 +242,11 @@ impl Credentials {
 /// A valid credential with the claims of these names. `None` if it has none of them, or others that it cannot hide.
 fn telling_only(jwt: &str, names: &[String], expected: &Expected<'_>) -> Option<String> {
     let is_hidden = |name: &&String| disclose(jwt, std::slice::from_ref(*name)).is_ok();
-    let told = disclose(jwt, &names.iter().filter(is_hidden).cloned().collect::<Vec<_>>()).ok()?;
-    let seen = Credential::read_with(&told, &WebKeys::checked_before())
+    let disclosed = disclose(jwt, &names.iter().filter(is_hidden).cloned().collect::<Vec<_>>()).ok()?;
+    let seen = Credential::read_with(&disclosed, &WebKeys::checked_before())
         .ok()
         .filter(|seen| seen.check(expected).is_ok())?;
-    (!seen.claims.is_empty() && seen.claims.keys().all(|name| names.contains(name))).then_some(told)
+    (!seen.claims.is_empty() && seen.claims.keys().all(|name| names.contains(name))).then_some(disclosed)
 }
 
 fn refused(refusal: Refusal) -> EngineError {
@@ -260,8 +260,7 @@ fn refused(refusal: Refusal) -> EngineError {
 pub async fn check_status(chain: &Chain, credential: &Credential) -> Result<Result<(), Refusal>, ChainError> {
     let Some(status) = &credential.status else { return Ok(Ok(())) };
     let deployment = chain.deployment();
-    let issuer = credential.issuer;
-    let own = match (issuer, deployment.credentials()) {
+    let own = match (credential.issuer, deployment.credentials()) {
         (Did::Account { address, .. }, Ok(contract)) => {
             Some((address, Status::list_on_chain(deployment.chain_id, contract, address)))
         }

@@ -20,8 +20,8 @@ use sublet_store::{Decline, DeclineReason};
 
 use super::{Credentials, check_status, error::CredentialError};
 
-/// Credentials of one offer that are looked at: each is a question to its node.
-const MOST_LOOKED_AT: usize = 8;
+/// Credentials of one offer that are fetched: each is a question to its node.
+const MAX_FETCHED: usize = 8;
 /// How long a provider's node may take to give one.
 const FETCH_LIMIT: Duration = Duration::from_secs(5);
 
@@ -45,7 +45,7 @@ impl Credentials {
         }
         let mut valid = Vec::new();
         let mut refused = Vec::new();
-        for named in Reference::among(traits.iter()).take(MOST_LOOKED_AT) {
+        for named in Reference::among(traits.iter()).take(MAX_FETCHED) {
             let asked = self.core.p2p.credential(node, named.hash);
             let bytes = match tokio::time::timeout(FETCH_LIMIT, asked).await {
                 Ok(Ok(bytes)) => bytes,

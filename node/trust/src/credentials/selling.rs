@@ -4,8 +4,8 @@
 //!   ask ──▶ declined: credentials      present ──▶ checked, kept for a minute      ask ──▶ not revoked? ──▶ as any ask
 //! ```
 //!
-//! Nothing that buyers present is on disk or in the log. A stranger takes no room and costs no question to the chain: only what an issuer that
-//! counts has signed is kept, once for each account.
+//! Nothing that buyers present is on disk or in the log. An untrusted peer takes no room and costs no question to the chain: only
+//! what an issuer that counts has signed is kept, once for each account.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -26,7 +26,7 @@ use super::{Credentials, check_status};
 
 /// The ask follows at once.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-const MOST_KEPT: usize = 1_024;
+const MAX_KEPT: usize = 1_024;
 const LACKS: DeclineCode = DeclineCode::Rule(Rule::Credentials);
 
 type Kept = HashMap<Did, (Instant, Vec<Credential>)>;
@@ -62,7 +62,7 @@ impl Credentials {
         let counting: Vec<_> = all.filter(|one| required.issuers.contains(&one.issuer)).collect();
         meets(required, &counting)?;
         let mut kept = self.presented.recent();
-        if kept.len() >= MOST_KEPT {
+        if kept.len() >= MAX_KEPT {
             return Err(decline(
                 DeclineCode::Busy,
                 "too many buyers present credentials: ask again in a minute",

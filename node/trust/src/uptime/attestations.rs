@@ -19,7 +19,7 @@ const SIGNED_KEY: &str = "attested_until";
 /// How long an attestation is news, seconds.
 const NEWS: u64 = 3_600;
 /// What one validator may say in an epoch: it is drawn for no more, and floods nobody.
-const MOST_OF_ONE: u32 = 4_096;
+const MAX_OF_ONE: u32 = 4_096;
 
 /// How often each validator was heard, by epoch. Slots that begin with their epoch, as the usual ones do, count apart: a few
 /// dozen leases with short slots would silence a validator for all others.
@@ -34,7 +34,7 @@ impl Counts {
         counts.retain(|(other, _, _), _| other.saturating_add(8) > epoch);
         let count = counts.entry((epoch, slot.is_multiple_of(EPOCH), validator)).or_default();
         *count = count.saturating_add(1);
-        *count <= MOST_OF_ONE
+        *count <= MAX_OF_ONE
     }
 }
 
@@ -124,10 +124,9 @@ impl Attestations {
     ) -> Result<Option<Address>, EngineError> {
         let now = self.core.now();
         let said = self.core.p2p.said();
-        let lease = signed.attestation.lease;
-        let slot = signed.attestation.slot;
+        let Attestation { lease, slot, .. } = signed.attestation;
         let is_timely = slot <= now.saturating_add(CLOCKS) && slot.saturating_add(oldest) >= now;
-        // What is known is not counted: others may send a validator's words again.
+        // What is known is not counted: others may send a validator's reports again.
         if !is_timely || said.knows(signed) {
             return Ok(None);
         }
@@ -153,7 +152,7 @@ impl Attestations {
         Ok(Some(validator))
     }
 
-    /// Whether a validator's word on a slot of our lease can count: else it could fill the disk.
+    /// Whether a validator's report on a slot of our lease can count: else it could fill the disk.
     async fn has_seat(&self, lease: B256, slot: u64, validator: Address) -> Result<bool, EngineError> {
         let Some(terms) = self.registry.terms_of_ours(lease).await? else { return Ok(false) };
         Ok(terms.slot_at(slot) == slot && self.registry.is_drawn(lease, slot, &terms, validator).await?)
@@ -187,7 +186,7 @@ mod tests {
     #[test]
     fn leases_with_short_slots_do_not_silence_a_validator_for_the_usual_ones() {
         let (counts, validator) = (Counts::default(), Address::repeat_byte(1));
-        assert!((0..MOST_OF_ONE).all(|_| counts.count(EPOCH + 10, validator)));
+        assert!((0..MAX_OF_ONE).all(|_| counts.count(EPOCH + 10, validator)));
         assert!(!counts.count(EPOCH + 20, validator));
         assert!(counts.count(EPOCH, validator));
     }

@@ -12,7 +12,7 @@ use sublet_store::{Attested, ChainLease, Purchase};
 use super::{Judged, LATE, contain, epoch_of, quorum::agreed, registry::Registry};
 
 /// Signatures in one transaction, some 10,000 gas each.
-const MOST_SIGNATURES: usize = 500;
+const MAX_SIGNATURES: usize = 500;
 /// Windows for which disputes are kept.
 const KEPT_WINDOWS: u64 = 2;
 
@@ -78,16 +78,14 @@ impl Credits<'_> {
             let Some(committees) = contain(lease.id, "read the committee of a slot", committees) else {
                 continue;
             };
-            let down = agreed(&committees, terms, &attested, false);
-            if let (false, Some(up), true) =
-                (is_buyer, agreed(&committees, terms, &attested, true), down.is_some())
-            {
-                contain(lease.id, "prove that a machine was up", self.confirm(lease.id, terms, up).await);
-            } else if let (true, Some(finding)) = (is_buyer, down) {
+            let Some(down) = agreed(&committees, terms, &attested, false) else { continue };
+            if is_buyer {
                 let is_provable = self.keep_provable(terms.version, &attested).await;
                 if contain(lease.id, "show the seed of a slot", is_provable) == Some(true) {
-                    windows.entry(terms.window_of(attested.slot)).or_default().push(finding);
+                    windows.entry(terms.window_of(attested.slot)).or_default().push(down);
                 }
+            } else if let Some(up) = agreed(&committees, terms, &attested, true) {
+                contain(lease.id, "prove that a machine was up", self.confirm(lease.id, terms, up).await);
             }
         }
         for (window, findings) in windows {
@@ -118,7 +116,7 @@ impl Credits<'_> {
             return Ok(());
         }
         // What is left out comes with the next pass: what is owed counts all that was proved before.
-        findings.truncate((MOST_SIGNATURES / usize::from(terms.quorum).max(1)).max(1));
+        findings.truncate((MAX_SIGNATURES / usize::from(terms.quorum).max(1)).max(1));
         let slots = findings.len();
         let worth = u128::from(lease.view.rate).saturating_mul(secs.into());
         let call = TrustCall::Credit { lease: lease.id, findings, worth };
@@ -137,9 +135,10 @@ impl Credits<'_> {
     async fn keep_provable(&self, version: Version, attested: &Attested) -> Result<bool, EngineError> {
         match draw(self.core, version, attested.slot).await {
             Err(EngineError::Chain(error)) if error.revert_name() == Some("UnknownBlock") => {
-                let lease = attested.lease;
-                let slot = attested.slot;
-                tracing::warn!(%lease, slot, "a missed slot cannot be claimed: the chain no longer knows the block of its seed");
+                tracing::warn!(
+                    lease = %attested.lease, slot = attested.slot,
+                    "a missed slot cannot be claimed: the chain no longer knows the block of its seed"
+                );
                 self.forget(attested).map(|()| false)
             }
             drawn => drawn.map(|()| true),
@@ -154,14 +153,8 @@ impl Credits<'_> {
         let end = slot.saturating_add(terms.slot.into());
         let counts = (1..=slot).contains(&self.core.chain.uptime().counts_from(terms.version, id).await?)
             && end <= lease.view.funded_until.into();
-        let missed = self
-            .core
-            .chain
-            .uptime()
-            .decided(terms.version, id, terms.window_of(slot))
-            .await?
-            .missed
-            .count_ones();
+        let decided = self.core.chain.uptime().decided(terms.version, id, terms.window_of(slot)).await?;
+        let missed = decided.missed.count_ones();
         let is_owed = terms.owed(missed.saturating_add(1)) > terms.owed(missed);
         let has_validators = self.registry.needed_now(id, &terms).await? > 0;
         Ok((counts && is_owed && has_validators).then(|| end.saturating_add(LATE)))
@@ -202,7 +195,7 @@ pub(crate) async fn draw(core: &Core, version: Version, slot: u64) -> Result<(),
     Ok(())
 }
 
-/// Has the stakes of a validator burned that has contradicted itself. Others may be faster: that is no trouble.
+/// Has the stakes of a validator burned that has contradicted itself. Others may be faster: that is no error.
 pub(crate) async fn slash(core: &Core, attested: &Attested) {
     let Some((validator, one, other)) = attested.contradiction() else { return };
     for version in core.chain.deployment().versions() {

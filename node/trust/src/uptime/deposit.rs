@@ -16,7 +16,7 @@ pub(super) struct Deposits<'a> {
     pub(super) core: &'a Core,
     pub(super) registry: &'a Registry,
     /// Why a deposit could not be made.
-    pub(super) trouble: &'a Mutex<Option<String>>,
+    pub(super) last_error: &'a Mutex<Option<String>>,
 }
 
 impl Deposits<'_> {
@@ -61,21 +61,21 @@ impl Deposits<'_> {
     /// Adjusts the deposit in each version of the contracts, and notes why a deposit is missing. Says whether all deposits are made.
     pub(super) async fn fund_all(&self, wanted: &BTreeMap<Version, u128>) -> bool {
         let mut is_funded = true;
-        let mut trouble = None;
+        let mut last_error = None;
         for (version, amount) in wanted {
             let Err(error) = self.fund(*version, *amount).await else { continue };
             tracing::warn!(%error, "cannot tend the balance for validators; trying again");
             is_funded &= *amount == 0;
-            trouble = match error {
-                _ if *amount == 0 => trouble,
+            last_error = match error {
+                _ if *amount == 0 => last_error,
                 // An endpoint that fails says nothing about the deposit.
                 EngineError::Chain(error) if error.is_retryable() => {
-                    trouble.or_else(|| self.trouble.lock().clone())
+                    last_error.or_else(|| self.last_error.lock().clone())
                 }
                 error => Some(error.to_string()),
             };
         }
-        *self.trouble.lock() = trouble;
+        *self.last_error.lock() = last_error;
         is_funded
     }
 

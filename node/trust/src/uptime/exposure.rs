@@ -46,7 +46,7 @@ fn with_reading(mut readings: Vec<Reading>, new: Reading) -> Vec<Reading> {
 
 impl Exposure {
     /// Why this provider declines new leases under an uptime promise.
-    pub(super) fn trouble(&self, now: u64) -> Option<String> {
+    pub(super) fn pause_reason(&self, now: u64) -> Option<String> {
         let pause = *self.0.lock();
         let (_, paid) = pause.filter(|(until, _)| now < *until)?;
         Some(format!(
@@ -87,10 +87,10 @@ impl Exposure {
             |one: &Promise| one.holds_capacity() && !arbiter_of(&one.offer.order.traits).is_zero();
         let sold = u128::try_from(core.store.all_where(is_promised)?.len()).unwrap_or(u128::MAX);
         let allowances = sold.saturating_add(unsold.into()).saturating_mul(ALLOWANCES_PER_MACHINE);
-        let most = core.chain.uptime().backing(terms).await?.saturating_mul(allowances);
+        let max = core.chain.uptime().backing(terms).await?.saturating_mul(allowances);
         let paid = credited.saturating_sub(first.credited);
         // Without validators, a new lease can cost nothing.
-        Ok((most > 0 && paid > most).then(|| (first.at.saturating_add(WEEK), paid)))
+        Ok((max > 0 && paid > max).then(|| (first.at.saturating_add(WEEK), paid)))
     }
 }
 

@@ -36,7 +36,7 @@ impl BuyerHook for UptimeService {
 
     /// The minimum uptime stays on this node, because each node has heard other attestations.
     fn screen<'a>(&self, policy: &'a BidPolicy) -> Option<Screen<'a>> {
-        let least = Some(Percent(policy.min_uptime_bps)).filter(|least| *least != Percent(0))?;
+        let minimum = Some(Percent(policy.min_uptime_bps)).filter(|minimum| *minimum != Percent(0))?;
         let uptimes = self.uptimes().unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read which providers were found up");
             HashMap::new()
@@ -45,10 +45,10 @@ impl BuyerHook for UptimeService {
             Rule::Uptime,
             Box::new(move |quote, _| {
                 let known = uptimes.get(&quote.offer.order.provider).copied().unwrap_or_default();
-                (!known.proves(least)).then(|| match known.slots {
+                (!known.proves(minimum)).then(|| match known.slots {
                     0 => "nobody has attested anything of its provider's machines".to_owned(),
                     _ => format!(
-                        "its provider's machines were up {known} slots, which does not prove {least}%"
+                        "its provider's machines were up {known} slots, which does not prove {minimum}%"
                     ),
                 })
             }),
@@ -89,7 +89,7 @@ impl ProviderHook for UptimeService {
         let is_drawn = async {
             // The provider refuses probes of a lease without terms.
             let Some(terms) = self.registry.terms_of_ours(lease).await? else { return Ok(true) };
-            self.registry.is_drawn_now((lease, terms.slot), &terms, validator).await
+            self.registry.is_drawn_now(lease, &terms, validator).await
         };
         is_drawn.await.map(|is_drawn| is_drawn.then_some(validator)).map_err(|error| {
             tracing::debug!(%node, %error, "cannot tell whether a validator is drawn");
@@ -99,8 +99,7 @@ impl ProviderHook for UptimeService {
 }
 
 async fn arbiter_for(core: &Core, traits: &Traits) -> Result<Option<(SlaTerms, Address)>, EngineError> {
-    let terms = SlaTerms::of(traits).map_err(EngineError::input)?;
-    let Some(terms) = terms else { return Ok(None) };
+    let Some(terms) = SlaTerms::of(traits).map_err(EngineError::input)? else { return Ok(None) };
     match core.chain.uptime().arbiter_of(&terms).await {
         Ok(arbiter) => Ok(Some((terms, arbiter))),
         Err(error @ ChainError::NoCompanion { .. }) => Err(UptimeError::NoArbiter(error).into()),

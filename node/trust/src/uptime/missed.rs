@@ -13,7 +13,7 @@ const OLDEST: u64 = 86_400;
 /// Peers that are asked: each may have been away too.
 const PEERS: usize = 3;
 /// Answers that a peer may give on one lease: a day of the usual slots takes ten.
-const MOST_ANSWERS: usize = 16;
+const MAX_ANSWERS: usize = 16;
 /// How long one of them may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
@@ -40,7 +40,7 @@ impl<'a> Backfill<'a> {
             let newest =
                 terms.slot_at(self.core.now().saturating_sub(LATE)).saturating_sub(terms.slot.into());
             let known = self.asked.get(&lease.id).copied().unwrap_or_default();
-            // None where no validator looks yet.
+            // None where no validator probes yet.
             let Some(counts) = facts.get(&lease.id).map(|facts| facts.from) else { continue };
             if counts > newest || known >= newest {
                 continue;
@@ -88,7 +88,7 @@ impl<'a> Backfill<'a> {
         let mut answered = false;
         for peer in peers.into_iter().take(PEERS) {
             let mut next = from;
-            for _ in 0..MOST_ANSWERS {
+            for _ in 0..MAX_ANSWERS {
                 let Ok(Ok(answer)) =
                     timeout(ANSWER_LIMIT, self.core.p2p.attestations(peer, lease, next)).await
                 else {

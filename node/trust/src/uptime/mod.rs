@@ -1,4 +1,4 @@
-//! Uptime promises: who is drawn to look at machines, what they find, and what this node claims for it.
+//! Uptime promises: who is drawn to probe machines, what they find, and what this node claims for it.
 //!
 //! ```text
 //!  chain ──▶ registry ──▶ validator: probe ──▶ sign ──▶ gossip ──▶ attestations ──▶ claims, pay ──▶ chain
@@ -44,7 +44,7 @@ pub(crate) use self::{
 };
 
 /// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, in both versions.
-const MOST_EPOCHS: usize = 1_024;
+const MAX_EPOCHS: usize = 1_024;
 /// What clocks may differ by, of two nodes or of two runs, seconds.
 const CLOCKS: u64 = 10;
 /// How long after its slot the last vote may come, seconds.
@@ -74,8 +74,8 @@ pub struct UptimeService {
     exposure: Exposure,
     /// Whether this node attests at all.
     is_validator: AtomicBool,
-    stake_trouble: Mutex<Option<String>>,
-    deposit_trouble: Mutex<Option<String>>,
+    stake_error: Mutex<Option<String>>,
+    deposit_error: Mutex<Option<String>>,
 }
 
 impl UptimeService {
@@ -88,24 +88,24 @@ impl UptimeService {
             registry,
             exposure: Exposure::default(),
             is_validator: AtomicBool::new(false),
-            stake_trouble: Mutex::default(),
-            deposit_trouble: Mutex::default(),
+            stake_error: Mutex::default(),
+            deposit_error: Mutex::default(),
         }
     }
 
     /// What keeps this node from being a validator, for its owner.
     pub fn validator_trouble(&self) -> Option<String> {
-        self.stake_trouble.lock().clone()
+        self.stake_error.lock().clone()
     }
 
     /// Why validators do not check this buyer's machines: their deposit could not be made.
     pub fn deposit_trouble(&self) -> Option<String> {
-        self.deposit_trouble.lock().clone()
+        self.deposit_error.lock().clone()
     }
 
     /// Why this provider declines new leases under an uptime promise.
     pub fn promise_trouble(&self) -> Option<String> {
-        self.exposure.trouble(self.core.now())
+        self.exposure.pause_reason(self.core.now())
     }
 
     fn credits(&self) -> Credits<'_> {

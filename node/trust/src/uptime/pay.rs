@@ -9,7 +9,7 @@ use sublet_market::sla::{EPOCH, SlaTerms};
 use sublet_store::Attested;
 
 use super::{
-    LATE, MOST_EPOCHS,
+    LATE, MAX_EPOCHS,
     claims::draw,
     contain, epoch_of,
     quorum::{finding, majority},
@@ -26,7 +26,7 @@ const SAFE_LEAD: u16 = 25;
 /// What is left to do about the pay of a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Claim {
-    /// It is looked at again in the next round.
+    /// It is checked again in the next round.
     Open,
     /// The same at this chain time.
     Deferred(u64),
@@ -94,7 +94,7 @@ impl<'a> Earnings<'a> {
         Ok(())
     }
 
-    /// Has a slot paid if the lot has fallen on it, and it is this validator's turn.
+    /// Has a slot paid if it was drawn for payment, and it is this validator's turn.
     async fn claim(&mut self, lease: B256, slot: u64, facts: &Facts) -> Result<Claim, EngineError> {
         let Facts { terms, rate, .. } = facts;
         let version = terms.version;
@@ -178,7 +178,7 @@ impl<'a> Earnings<'a> {
         }
     }
 
-    /// The random number by which the lot is drawn, once it is there.
+    /// The random number that decides which slots are paid, once it is there.
     async fn seed_of(&mut self, version: Version, epoch: u64) -> Result<Option<B256>, EngineError> {
         if let Some(seed) = self.seeds.get(&(epoch, version)) {
             return Ok(Some(*seed));
@@ -187,7 +187,7 @@ impl<'a> Earnings<'a> {
             return Ok(None);
         };
         self.seeds.insert((epoch, version), seed);
-        while self.seeds.len() > MOST_EPOCHS {
+        while self.seeds.len() > MAX_EPOCHS {
             self.seeds.pop_first();
         }
         Ok(Some(seed))

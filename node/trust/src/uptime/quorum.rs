@@ -36,8 +36,8 @@ pub(crate) fn agreed(
 /// a moment of its own, so this is the part of the slot that the machine was down. A single vote against all others, or a tenth of
 /// them, is taken for a fault of those validators.
 pub(super) fn down_share(committees: &Committees, terms: &SlaTerms, attested: &Attested) -> Option<(u8, u8)> {
-    let said = |up| votes_of(committees, terms, attested, up);
-    let ((needed, up), (_, down)) = (said(true), said(false));
+    let (needed, up) = votes_of(committees, terms, attested, true);
+    let (_, down) = votes_of(committees, terms, attested, false);
     let all = up.len() + down.len();
     let is_noise = |few: usize, many: usize| few < many && (few < 2 || few * 10 <= all);
     let down = match (up.len(), down.len()) {

@@ -27,14 +27,14 @@ const FUNDS_ROUNDS: u32 = 20;
 
 /// Runs the loop until `stop`.
 pub async fn run(uptime: Arc<UptimeService>, stop: CancellationToken) {
-    let UptimeService { core, registry, attestations, deposit_trouble, .. } = &*uptime;
+    let UptimeService { core, registry, attestations, deposit_error, .. } = &*uptime;
     if core.chain.deployment().attesting().is_err() {
         // This network has no service levels.
         return stop.cancelled().await;
     }
     let rounds = Rounds {
         uptime: &uptime,
-        deposits: Deposits { core, registry, trouble: deposit_trouble },
+        deposits: Deposits { core, registry, last_error: deposit_error },
         earnings: Earnings::new(core, registry),
         backfill: Backfill::new(core, registry, attestations),
         totals: Totals::new(core, registry),

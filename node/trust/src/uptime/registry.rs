@@ -12,18 +12,18 @@ use sublet_core::{Core, EngineError};
 use sublet_market::{LeaseState, TunnelRefusal, Voucher};
 use sublet_store::{ChainLease, Promise, Purchase};
 
-use super::{CLOCKS, Judged, MOST_EPOCHS, committee_of, epoch_of, error::UptimeError};
+use super::{CLOCKS, Judged, MAX_EPOCHS, committee_of, epoch_of, error::UptimeError};
 
 /// Arbiters whose terms are cached.
 const MAX_TERMS: usize = 4_096;
 /// Leases that one question names, and that a pass asks about: who invents some has nobody else forgotten.
 const AT_ONCE: usize = 100;
 /// Leases that are remembered.
-const MOST: usize = 16_384;
+const MAX_LEASES: usize = 16_384;
 /// For so long a lease without terms is not asked about again, seconds: it may be settled a moment later.
 const NO_LASTS: u64 = 600;
 
-/// A lease whose machine committees look at.
+/// A lease whose machine committees probe.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Facts {
     pub(super) buyer: Address,
@@ -75,7 +75,7 @@ impl Registry {
         let found = Arc::new(found.ok_or(UptimeError::EpochNotBegun { epoch })?);
         let mut epochs = known();
         epochs.insert((epoch, version), Arc::clone(&found));
-        while epochs.len() > MOST_EPOCHS {
+        while epochs.len() > MAX_EPOCHS {
             epochs.pop_first();
         }
         Ok(found)
@@ -103,17 +103,16 @@ impl Registry {
         Ok(committee_of(&committees, lease, slot, terms).any(|(_, drawn)| drawn == validator))
     }
 
-    /// Whether a validator is drawn for a slot of `length` seconds in which its probe may have begun.
+    /// Whether a validator is drawn for a slot in which its probe may have begun.
     pub(crate) async fn is_drawn_now(
         &self,
-        (lease, length): (B256, u32),
+        lease: B256,
         terms: &Judged,
         validator: Address,
     ) -> Result<bool, EngineError> {
         let now = self.core.now();
         for moment in [now, now.saturating_sub(CLOCKS), now.saturating_add(CLOCKS)] {
-            let slot = moment.saturating_sub(moment.checked_rem(length.into()).unwrap_or_default());
-            if self.is_drawn(lease, slot, terms, validator).await? {
+            if self.is_drawn(lease, terms.slot_at(moment), terms, validator).await? {
                 return Ok(true);
             }
         }
@@ -164,7 +163,7 @@ impl Registry {
         self.leases.lock().remove(lease);
     }
 
-    /// What is known of those of some leases that are looked at. Of those that are new the chain is asked about some.
+    /// What is known of those of some leases that are probed. Of those that are new the chain is asked about some.
     pub(super) async fn facts_of(
         &self,
         leases: &BTreeSet<B256>,
@@ -198,7 +197,7 @@ impl Registry {
                     from,
                 });
                 let mut known = known();
-                if known.len() >= MOST {
+                if known.len() >= MAX_LEASES {
                     known.clear();
                 }
                 known.insert(*lease, facts.ok_or_else(|| now.saturating_add(NO_LASTS)));

@@ -28,7 +28,7 @@ pub(super) struct Stakes<'a> {
     core: &'a Core,
     wanted: Staking,
     /// What keeps this node from being a validator, for its owner.
-    trouble: &'a Mutex<Option<String>>,
+    last_error: &'a Mutex<Option<String>>,
     /// What the last review of the stakes has found.
     finding: Option<String>,
     /// Passes since that review.
@@ -49,24 +49,24 @@ impl Reconciler for Stakes<'_> {
             self.finding = self.review().await.unwrap_or_else(failed);
         }
         self.passes = (self.passes + 1) % REVIEW_PASSES;
-        let trouble = match self.reveal().await {
+        let last_error = match self.reveal().await {
             Ok(()) => self.finding.clone(),
             Err(error) => {
                 Some(format!("this validator cannot reveal, which is fined at the end of the epoch: {error}"))
             }
         };
-        let mut known = self.trouble.lock();
-        if let Some(problem) = trouble.as_ref().filter(|_| *known != trouble) {
+        let mut known = self.last_error.lock();
+        if let Some(problem) = last_error.as_ref().filter(|_| *known != last_error) {
             tracing::warn!(problem, "this node does not serve as a validator as it should");
         }
-        *known = trouble;
+        *known = last_error;
         Ok(())
     }
 }
 
 impl<'a> Stakes<'a> {
-    pub(super) fn new(core: &'a Core, wanted: Staking, trouble: &'a Mutex<Option<String>>) -> Self {
-        Self { core, wanted, trouble, finding: None, passes: 0, revealed: 0, chain: None }
+    pub(super) fn new(core: &'a Core, wanted: Staking, last_error: &'a Mutex<Option<String>>) -> Self {
+        Self { core, wanted, last_error, finding: None, passes: 0, revealed: 0, chain: None }
     }
 
     /// Joins, or leaves and takes a stake back when it is free. Returns what the owner should know.
@@ -110,7 +110,6 @@ impl<'a> Stakes<'a> {
 
     async fn wanted_versions(&self) -> Result<Vec<Version>, EngineError> {
         let chain = &self.core.chain;
-        let key = self.core.account.key();
         let newest = chain.deployment().newest();
         if let Staking::In(versions) = &self.wanted {
             return match versions.iter().find(|version| **version > newest) {
@@ -120,7 +119,7 @@ impl<'a> Stakes<'a> {
         }
         let mut seated = Vec::new();
         for version in chain.deployment().versions() {
-            if chain.validators().validator(*version, key).await?.0 {
+            if chain.validators().validator(*version, self.core.account.key()).await?.0 {
                 seated.push(*version);
             }
         }
@@ -206,8 +205,7 @@ impl<'a> Stakes<'a> {
     /// Stored before it is used, as a KMS would sign another one the next time.
     async fn secret_of(&self, stake: u64) -> Result<B256, EngineError> {
         let core = &self.core;
-        let market = self.core.chain.deployment().market;
-        let key = format!("beacon_secret_{market:#x}_{stake}");
+        let key = format!("beacon_secret_{:#x}_{stake}", core.chain.deployment().market);
         if let Some(secret) = core.store.meta(&key)? {
             return Ok(secret);
         }

@@ -26,7 +26,7 @@ const COUNTED_KEY: &str = "uptime_counted_until";
 pub struct MachineUptime {
     /// What its provider promises.
     pub terms: SlaTerms,
-    /// The first second that counts; 0 while no validator looks.
+    /// The first second that counts; 0 while no validator probes.
     pub from: u64,
     /// The slots of the last day that are over, the oldest first.
     pub slots: Vec<FoundSlot>,

@@ -1,7 +1,7 @@
-//! A node that is a validator: locks its stake, finds the slots in whose committees it sits, looks once in each, and signs what
+//! A node that is a validator: locks its stake, finds the slots in whose committees it sits, probes once in each, and signs what
 //! it found.
 //!
-//! It never says two things of one slot: what it has looked at is remembered, and after a start it leaves out all slots that an
+//! It never says two things of one slot: what it has probed is remembered, and after a start it leaves out all slots that an
 //! earlier run may have signed.
 
 use std::{
@@ -32,19 +32,19 @@ use super::{
     stake::{Stakes, Staking},
 };
 
-/// How often leases are looked at.
+/// How often leases are polled.
 const PASS: Duration = Duration::from_secs(2);
 /// Blocks after which the position in the chain is stored.
 const STORED_EVERY: u64 = 1_000;
 /// Leases that one question names.
 const AT_ONCE: usize = 100;
 /// Leases that are watched at most; more are another validator's.
-const MOST_WATCHED: usize = 10_000;
+const MAX_WATCHED: usize = 10_000;
 /// Leases that were opened and for which nobody has asked for validators yet: 96 bytes each.
-const MOST_OPENED: usize = 100_000;
-/// From the last look in a slot to its end, beside the longest answer, seconds: what was found is heard within the slot.
+const MAX_OPENED: usize = 100_000;
+/// From the last probe in a slot to its end, beside the longest answer, seconds: what was found is heard within the slot.
 const MARGIN: u64 = 4;
-/// Looks in a longer slot are as far apart as they may be and still be news, seconds.
+/// Probes in a longer slot are as far apart as they may be and still be news, seconds.
 const LONGEST_SPREAD: u64 = 1_800;
 
 /// The validator engine.
@@ -58,7 +58,7 @@ pub struct Validator {
     keys: Mutex<HashMap<B256, Vec<u8>>>,
     /// Leases that were over when their machines did not answer.
     over: Mutex<BTreeSet<B256>>,
-    /// By what nobody else knows when this node looks.
+    /// By what nobody else knows when this node probes.
     secret: RandomState,
 }
 
@@ -73,7 +73,7 @@ struct Watched {
     from: u64,
     /// Its funds end here, as far as is known.
     until: u64,
-    /// The last slot that was looked at.
+    /// The last slot that was probed.
     last: u64,
 }
 
@@ -120,7 +120,7 @@ impl Reconciler for Probes<'_> {
 
     async fn pass(&mut self) -> Result<(), EngineError> {
         self.validator.read_news(&mut self.memory).await?;
-        self.is_behind = !self.validator.start_looks(&mut self.memory, self.began).await;
+        self.is_behind = !self.validator.start_probes(&mut self.memory, self.began).await;
         Ok(())
     }
 
@@ -151,7 +151,7 @@ impl Validator {
         })
     }
 
-    /// Looks at machines until `stop`.
+    /// Probes machines until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let Some(began) = self.uptime.attestations.attests_after() else { return stop.cancelled().await };
         self.uptime.is_validator.store(true, Ordering::Relaxed);
@@ -163,7 +163,7 @@ impl Validator {
             next_block: self.core.chain.deployment().block,
             ..Memory::default()
         });
-        let stakes = Stakes::new(&self.core, self.staking.clone(), &self.uptime.stake_trouble);
+        let stakes = Stakes::new(&self.core, self.staking.clone(), &self.uptime.stake_error);
         let probes = Probes { validator: &self, memory, began, is_behind: false };
         // Side by side: a transaction that waits for its block holds up no probe.
         tokio::select! {
@@ -183,7 +183,7 @@ impl Validator {
         let news = self.core.chain.uptime().trust_news(memory.next_block, applied_block(&self.core)?).await?;
         let is_due = memory.next_block / STORED_EVERY < news.next_block / STORED_EVERY;
         memory.next_block = news.next_block;
-        if memory.opened.len() > MOST_OPENED {
+        if memory.opened.len() > MAX_OPENED {
             memory.opened.clear();
         }
         memory.opened.extend(
@@ -198,10 +198,9 @@ impl Validator {
         Ok(())
     }
 
-    /// Starts the looks that are due. Returns false if one has to wait: a provider takes one probe of a lease at a time.
-    async fn start_looks(self: &Arc<Self>, memory: &mut Memory, began: u64) -> bool {
+    /// Starts the probes that are due. Returns false if one has to wait: a provider takes one probe of a lease at a time.
+    async fn start_probes(self: &Arc<Self>, memory: &mut Memory, began: u64) -> bool {
         let now = self.core.now();
-        let key = self.core.account.key();
         let mut are_all_started = true;
         for (lease, watched) in &mut memory.watched {
             let terms = watched.terms;
@@ -211,13 +210,13 @@ impl Validator {
             if !is_new || !counts || now < slot.saturating_add(self.moment(*lease, slot, &terms)) {
                 continue;
             }
-            let is_drawn = self.uptime.registry.is_drawn(*lease, slot, &terms, key).await;
+            let is_drawn = self.uptime.registry.is_drawn(*lease, slot, &terms, self.core.account.key()).await;
             let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
             if watched.nodes.provider != self.core.node && is_drawn {
                 let validator = Arc::clone(self);
                 let lease = *lease;
                 let watched = *watched;
-                if !self.jobs.try_start(lease, async move { validator.look(lease, watched, slot).await }) {
+                if !self.jobs.try_start(lease, async move { validator.probe(lease, watched, slot).await }) {
                     are_all_started = false;
                     continue;
                 }
@@ -227,7 +226,7 @@ impl Validator {
         are_all_started
     }
 
-    /// When this node looks, in seconds of the slot. Nobody else can tell, so that a provider has to keep its promise all the time.
+    /// When this node probes, in seconds of the slot. Nobody else can tell, so that a provider has to keep its promise all the time.
     fn moment(&self, lease: B256, slot: u64, terms: &SlaTerms) -> u64 {
         let answer = u64::from(terms.latency_ms).div_ceil(1_000);
         let spread = u64::from(terms.slot).saturating_sub(answer + MARGIN).clamp(1, LONGEST_SPREAD);
@@ -239,21 +238,18 @@ impl Validator {
         while !memory.begun.is_empty() {
             let part: Vec<(B256, u64)> = memory.begun.iter().take(AT_ONCE).copied().collect();
             let ids = part.iter().map(|(lease, _)| *lease).collect();
-            for ((lease, from), (view, arbiter)) in
+            for (&(lease, from), (view, arbiter)) in
                 part.iter().zip(self.core.chain.uptime().judged_leases(ids).await?)
             {
-                let Some(nodes) = memory.opened.remove(lease) else { continue };
+                let Some(nodes) = memory.opened.remove(&lease) else { continue };
                 if view.state == LeaseState::Active
-                    && memory.watched.len() < MOST_WATCHED
+                    && memory.watched.len() < MAX_WATCHED
                     && let Some(terms) = self.uptime.registry.terms_of(arbiter).await?
                 {
                     let until = view.funded_until.into();
-                    let buyer = view.buyer;
-                    let rate = view.rate;
-                    let from = *from;
-                    memory
-                        .watched
-                        .insert(*lease, Watched { nodes, buyer, rate, terms, from, until, last: 0 });
+                    let watched =
+                        Watched { nodes, buyer: view.buyer, rate: view.rate, terms, from, until, last: 0 };
+                    memory.watched.insert(lease, watched);
                 }
             }
             memory.begun.drain(..part.len());
@@ -284,8 +280,8 @@ impl Validator {
         Ok(())
     }
 
-    /// Looks once, and says what it found.
-    async fn look(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
+    /// Probes once, and says what it found.
+    async fn probe(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
         let Watched { nodes, buyer, rate, terms, .. } = watched;
         let funds = self.core.chain.uptime().funds_of(terms.version, buyer).await;
         if funds.is_ok_and(|funds| funds.counted() < terms.pay(rate)) {

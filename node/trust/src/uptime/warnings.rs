@@ -65,11 +65,11 @@ async fn of_backing(core: &Core, terms: &SlaTerms, rate: u64) -> Option<String> 
     if usize::from(terms.committee) < LEAST_SEATS {
         return Some(format!("a committee needs {LEAST_SEATS} slots: the uptime promise pays nothing"));
     }
-    let most = core.chain.uptime().backing(terms).await.ok()?;
-    (1..u128::from(rate).saturating_mul(3_600)).contains(&most).then(|| {
+    let max = core.chain.uptime().backing(terms).await.ok()?;
+    (1..u128::from(rate).saturating_mul(3_600)).contains(&max).then(|| {
         format!(
             "the validators' stake backs credits of {} a week from one provider, less than an hour of this rent",
-            format_about(most)
+            format_about(max)
         )
     })
 }

@@ -17,11 +17,11 @@ use sublet_runtime::{Reconciler, Runner};
 use sublet_store::{ChainLease, Store, StoreError, UsageAnchor, UsageLog};
 use tokio_util::sync::CancellationToken;
 
-/// How often it is looked whether it is time.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// How often this node checks whether an anchor is due.
+const POLL_EVERY: Duration = Duration::from_secs(10);
 /// The interval of usage records.
 const PAUSE_WITHOUT_RECORDS: Duration = Duration::from_secs(300);
-/// What keeps a transaction from being sent, a chain that is away or no gas money, is seldom over sooner.
+/// What keeps a transaction from being sent, an unreachable chain or a lack of gas, is seldom over sooner.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(600);
 /// Seconds by which this node's chain time may have lagged, or a reorganisation may have moved a lease's start.
 const CLOCK_MARGIN: u64 = 86_400;
@@ -46,7 +46,7 @@ impl ServiceError for UsageError {
 
 /// Anchors this node's usage records by itself, once in `every`, until `stop`.
 pub async fn run(anchors: Arc<Anchors>, every: Duration, stop: CancellationToken) {
-    let schedule = Schedule { anchors, every, pause: LOOK_EVERY };
+    let schedule = Schedule { anchors, every, pause: POLL_EVERY };
     Runner::on_demand(&stop).delayed().run("the anchors of usage records", schedule).await;
 }
 
@@ -66,7 +66,7 @@ impl Reconciler for Schedule {
         let last = core.store.usage().last_anchored_at()?.unwrap_or(0);
         let is_due = core.now() >= last.saturating_add(self.every.as_secs());
         let is_empty = is_due && self.anchors.anchor_usage().await?.is_none();
-        self.pause = if is_empty { PAUSE_WITHOUT_RECORDS } else { LOOK_EVERY };
+        self.pause = if is_empty { PAUSE_WITHOUT_RECORDS } else { POLL_EVERY };
         Ok(())
     }
 
@@ -132,10 +132,16 @@ impl Anchors {
         self.core.store.usage().mark_anchored(&anchored)?;
         let leases: Vec<_> = new.iter().map(|log| (log.lease, first(log), log.next)).collect();
         let digests = digests(&self.core.store, &self.core.chain.domain(), &leases)?;
-        let at = self.core.now();
-        let account = self.core.account.key();
+        let Some(root) = merkle::root(&digests) else { return Ok(None) };
         let count = u64::try_from(digests.len()).unwrap_or(u64::MAX);
-        Ok(merkle::root(&digests).map(|root| UsageAnchor { at, root, count, leases, account, tx: None }))
+        Ok(Some(UsageAnchor {
+            at: self.core.now(),
+            root,
+            count,
+            leases,
+            account: self.core.account.key(),
+            tx: None,
+        }))
     }
 }
 
@@ -171,17 +177,15 @@ pub fn prove(
     number: u64,
 ) -> Result<UsageProof, EngineError> {
     let known = store.find::<ChainLease>(lease.as_slice())?;
-    let (Some(entry), Some(ChainLease { view, .. })) = (store.usage().entry(lease, number)?, known) else {
-        return Err(UsageError::NoRecord { number, lease }.into());
-    };
+    let no_record = || UsageError::NoRecord { number, lease };
+    let entry = store.usage().entry(lease, number)?.ok_or_else(no_record)?;
+    let view = known.ok_or_else(no_record)?.view;
     let covers = |anchor: &UsageAnchor| {
         anchor.leases.iter().any(|(id, first, end)| *id == lease && (*first..*end).contains(&number))
     };
-    let anchors = store.all::<UsageAnchor>()?.into_iter().filter(covers);
-    let found = anchors.filter_map(|anchor| anchor.tx.map(|tx| (anchor, tx))).next();
-    let Some((anchor, tx)) = found else {
-        return Err(UsageError::NotAnchored { number, lease }.into());
-    };
+    let mut anchors = store.all::<UsageAnchor>()?.into_iter().filter(covers);
+    let found = anchors.find_map(|anchor| anchor.tx.map(|tx| (anchor, tx)));
+    let (anchor, tx) = found.ok_or(UsageError::NotAnchored { number, lease })?;
     let domain = deployment.domain();
     let digests = digests(store, &domain, &anchor.leases)?;
     let path = merkle::proof(&digests, entry.signed.record.digest(&domain)).unwrap_or_default();

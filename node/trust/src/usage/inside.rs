@@ -25,7 +25,7 @@ pub async fn counters_of(buyer: &Buyer, lease: B256) -> Result<Usage, EngineErro
         .ok_or_else(|| EngineError::from(AccessError::NoUsage))
 }
 
-/// The kernel's counters. They are the tenant's word to itself: nothing is paid by them.
+/// The kernel's counters. They are the tenant's report to itself: nothing is paid by them.
 fn read(said: &str) -> Option<Usage> {
     let mut usage = Usage::default();
     let mut total = 0_u64;

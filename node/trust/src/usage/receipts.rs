@@ -10,6 +10,8 @@ use sublet_market::{
 };
 use sublet_store::{ChainLease, Purchase, UsageLog};
 
+use super::last_record;
+
 /// Chain time differs that much between two nodes that follow one chain. Seconds.
 const CLOCKS: u64 = 60;
 /// Processor time that a machine may have used beyond the time of its record, seconds for each vCPU: it boots before it is
@@ -28,7 +30,7 @@ const IN_FLIGHT: u64 = 16 << 20;
 
 /// What this node knows of the time that a record is about.
 #[derive(Debug, Clone)]
-struct Sight {
+struct Observed {
     /// Chain time now.
     now: u64,
     /// When billing started.
@@ -43,7 +45,7 @@ struct Sight {
     tunnel_bytes: u64,
 }
 
-impl Sight {
+impl Observed {
     /// What a record says that is not so; nothing where it can be true.
     fn dispute(&self, record: &UsageRecord, before: Option<&UsageRecord>) -> Option<String> {
         if before.is_none() && record.number == 0 && record.from != self.started_at {
@@ -58,9 +60,9 @@ impl Sight {
         }
         let seconds = record.until.saturating_sub(record.from).saturating_add(BEFOREHAND);
         // One more for what emulates its devices.
-        let most = seconds.saturating_mul(self.vcpus.saturating_add(1)).saturating_mul(1_000);
+        let max = seconds.saturating_mul(self.vcpus.saturating_add(1)).saturating_mul(1_000);
         let used = record.usage.cpu_ms.saturating_sub(before.map_or(0, |before| before.usage.cpu_ms));
-        if used > most && (before.is_some() || record.number == 0) {
+        if used > max && (before.is_some() || record.number == 0) {
             return Some(format!(
                 "{used} ms of processor time are more than {} vCPU have in that time",
                 self.vcpus
@@ -77,9 +79,10 @@ impl Sight {
             ));
         }
         if self.tunnel_bytes > record.tunnel_bytes.saturating_add(IN_FLIGHT) {
-            let ours = self.tunnel_bytes;
-            let theirs = record.tunnel_bytes;
-            return Some(format!("this node alone exchanged {ours} bytes with the machine, not {theirs}"));
+            return Some(format!(
+                "this node alone exchanged {} bytes with the machine, not {}",
+                self.tunnel_bytes, record.tunnel_bytes
+            ));
         }
         None
     }
@@ -162,17 +165,14 @@ impl Receipts {
                 None => malformed("another record with this number was signed before"),
             };
         }
-        let before = match log.next.checked_sub(1) {
-            Some(number) => store.usage().entry(lease.id, number)?.map(|known| known.signed.record),
-            None => None,
-        };
+        let before = last_record(store, &log)?;
         // Where records are missing here, which an older backup explains, it cannot be compared with the one before.
         let before = before.filter(|before| before.number.checked_add(1) == Some(record.number));
         if let Err(fault) = follows(record, before.as_ref().map(|before| (before, log.head))) {
             return malformed(&fault.to_string());
         }
         let ended = lease.end.as_ref().map(|end| end.at);
-        if record.number >= most_records(lease.started_at(), ended, self.core.now()) {
+        if record.number >= max_records(lease.started_at(), ended, self.core.now()) {
             return malformed(
                 "there are more records than the time of the lease explains: one in five minutes is enough",
             );
@@ -181,8 +181,9 @@ impl Receipts {
         if record.until > self.core.now().saturating_add(CLOCKS) {
             self.core.chain.head().await?;
         }
-        let sight = self.sight_of(lease, purchase.as_ref(), record, &mut log);
-        let dispute = sight.dispute(record, before.as_ref()).map(|why| clean_text(&why)).unwrap_or_default();
+        let observed = self.observe(lease, purchase.as_ref(), record, &mut log);
+        let dispute =
+            observed.dispute(record, before.as_ref()).map(|why| clean_text(&why)).unwrap_or_default();
         if !dispute.is_empty() {
             tracing::warn!(lease = %lease.id, number = record.number, why = dispute, "disputing a usage record");
         }
@@ -201,13 +202,13 @@ impl Receipts {
     }
 
     /// What this node saw, with what it has carried noted in the log.
-    fn sight_of(
+    fn observe(
         &self,
         lease: &ChainLease,
         purchase: Option<&Purchase>,
         record: &UsageRecord,
         log: &mut UsageLog,
-    ) -> Sight {
+    ) -> Observed {
         let now = self.core.now();
         // What went through after the counters were read is in the next record. After the last one there is none.
         let earlier = if log.ask_after <= record.until { log.tunnel_bytes } else { 0 };
@@ -215,7 +216,7 @@ impl Receipts {
         log.ask_after = now;
         let sold = purchase.and_then(|purchase| purchase.offer.as_ref()).map(|offer| offer.order.unit.vcpus);
         let units = purchase.map_or(1, |purchase| purchase.spec.units);
-        Sight {
+        Observed {
             now,
             started_at: lease.started_at().unwrap_or(record.from),
             // One that cannot be told is not held against it.
@@ -228,7 +229,7 @@ impl Receipts {
 }
 
 /// How many records a lease may have by now: each is kept here for more than a year.
-fn most_records(started: Option<u64>, ended: Option<u64>, now: u64) -> u64 {
+fn max_records(started: Option<u64>, ended: Option<u64>, now: u64) -> u64 {
     let until = ended.unwrap_or(now).min(now);
     let seconds = until.saturating_sub(started.unwrap_or(until));
     (seconds / SHORTEST).saturating_add(SPARE)
@@ -252,19 +253,15 @@ mod tests {
 
     #[test]
     fn a_lease_has_only_as_many_records_as_its_time_explains() {
-        assert_eq!(most_records(None, None, 1_000), SPARE);
-        assert_eq!(most_records(Some(1_000), None, 1_600), SPARE + 10);
-        assert_eq!(
-            most_records(Some(1_000), Some(1_060), 1_000_000),
-            SPARE + 1,
-            "none for the time after it"
-        );
+        assert_eq!(max_records(None, None, 1_000), SPARE);
+        assert_eq!(max_records(Some(1_000), None, 1_600), SPARE + 10);
+        assert_eq!(max_records(Some(1_000), Some(1_060), 1_000_000), SPARE + 1, "none for the time after it");
     }
 
     #[test]
     fn a_record_is_disputed_for_what_this_node_knows_better() {
         let honest = record(|_| {});
-        let sight = Sight {
+        let observed = Observed {
             now: honest.until,
             started_at: honest.from,
             vcpus: 2,
@@ -272,20 +269,21 @@ mod tests {
             stopped: false,
             tunnel_bytes: 0,
         };
-        assert_eq!(sight.dispute(&honest, None), None);
+        assert_eq!(observed.dispute(&honest, None), None);
         let earlier = record(|record| record.from -= 600);
         let ahead = record(|record| record.until += 3_600);
         let busy = record(|record| record.usage = Usage { cpu_ms: 1_300_000, ..record.usage });
         for (record, said) in [(earlier, "billing started"), (ahead, "ahead"), (busy, "2 vCPU")] {
-            let why = sight.dispute(&record, None).unwrap();
+            let why = observed.dispute(&record, None).unwrap();
             assert!(why.contains(said), "{why}");
         }
-        let missed = |seconds| Sight { missed: Some((seconds, "it is silent".into())), ..sight.clone() };
+        let missed =
+            |seconds| Observed { missed: Some((seconds, "it is silent".into())), ..observed.clone() };
         assert!(missed(600).dispute(&honest, None).unwrap().contains("it is silent"));
         assert_eq!(missed(30).dispute(&honest, None), None, "that may be a restart");
         let stands_still = record(|record| record.usage.memory_bytes = 0);
         assert_eq!(missed(600).dispute(&stands_still, None), None, "it says so itself");
-        let talkative = Sight { tunnel_bytes: 1 << 30, ..sight };
+        let talkative = Observed { tunnel_bytes: 1 << 30, ..observed };
         assert!(talkative.dispute(&honest, None).unwrap().contains("1073741824 bytes"));
     }
 }

@@ -21,18 +21,20 @@ use sublet_store::{ChainLease, UsageLog};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use super::last_record;
+
 /// Seconds of chain time between two records of a lease.
 pub(super) const RECORD_EVERY: u64 = 300;
-/// How often it is looked whether one is due, or can be sent.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// How often this node checks whether one is due, or can be sent.
+const POLL_EVERY: Duration = Duration::from_secs(5);
 /// Seconds of chain time until a buyer's node that did not answer is asked again.
 const ASK_AGAIN: u64 = 60;
 /// A buyer's node that is away for so many seconds after the lease's end is sent nothing more: a week.
 const GIVE_UP_AFTER: u64 = 604_800;
-/// Records that are sent to one node in one look.
-const MOST_AT_ONCE: usize = 32;
+/// Records that are sent to one node in one pass.
+const MAX_AT_ONCE: usize = 32;
 /// Nodes that are sent records at a time.
-const MOST_SENDING: usize = 8;
+const MAX_SENDING: usize = 8;
 
 /// Makes and delivers this provider's records.
 pub struct Recorder {
@@ -74,7 +76,7 @@ impl Recorder {
             }
             made
         };
-        Runner::every(LOOK_EVERY, stop).woken_by(&self.recorded).run("usage records", pass).await;
+        Runner::every(POLL_EVERY, stop).woken_by(&self.recorded).run("usage records", pass).await;
     }
 
     async fn make_due_records(&self, readings: &dyn Readings) -> Result<(), EngineError> {
@@ -114,10 +116,7 @@ impl Recorder {
             Some(log) => log,
             None => UsageLog::new(id),
         };
-        let before = match log.next.checked_sub(1) {
-            Some(number) => store.usage().entry(id, number)?.map(|entry| entry.signed.record),
-            None => None,
-        };
+        let before = last_record(store, &log)?;
         let usage = match readings.usage(id).await {
             Ok(now) => log.counted(now),
             // It is gone already: what was known is true still.
@@ -169,16 +168,16 @@ impl Recorder {
             }
         }
         let sending = waiting.into_iter().map(|(node, log)| self.send_to(node, log));
-        let sent: Vec<_> = stream::iter(sending).buffer_unordered(MOST_SENDING).collect().await;
+        let sent: Vec<_> = stream::iter(sending).buffer_unordered(MAX_SENDING).collect().await;
         sent.into_iter().collect()
     }
 
     /// Sends a buyer's node what it has not answered, in order.
     async fn send_to(&self, node: B256, log: UsageLog) -> Result<(), EngineError> {
-        for number in (log.answered..log.next).take(MOST_AT_ONCE) {
+        for number in (log.answered..log.next).take(MAX_AT_ONCE) {
             let Some(entry) = self.core.store.usage().entry(log.lease, number)? else { return Ok(()) };
             let request = TradeRequest::Usage(entry.signed);
-            let trouble = match self.core.p2p.request(node, Vec::new(), request).await {
+            let failure = match self.core.p2p.request(node, Vec::new(), request).await {
                 Ok(TradeResponse::Receipt(receipt)) => {
                     self.note_receipt(&entry, receipt)?;
                     None
@@ -191,10 +190,10 @@ impl Recorder {
                 Ok(_) => Some(("its answer is none".to_owned(), true)),
                 Err(error) => Some((error.to_string(), false)),
             };
-            let is_settled = trouble.as_ref().is_none_or(|(_, for_good)| *for_good);
+            let is_settled = failure.as_ref().is_none_or(|(_, for_good)| *for_good);
             let again = self.core.now().saturating_add(ASK_AGAIN);
             self.core.store.update::<UsageLog>(log.lease.as_slice(), |log| {
-                log.trouble = trouble.map(|(why, _)| why);
+                log.trouble = failure.map(|(why, _)| why);
                 if is_settled {
                     log.answered = number.saturating_add(1);
                 } else {
