@@ -64,7 +64,7 @@ impl Host {
                 Records { core: machines.core() }.sign_record(node, &order, &migration).await
             }
             MoveRequest::Fetch { order, have } => match source.packed_for(node, &order, have).await {
-                Ok(parcel) => return source.send_machine(&order, parcel, stream).await,
+                Ok(snapshot) => return source.send_machine(&order, snapshot, stream).await,
                 Err(answer) => Err(answer),
             },
             MoveRequest::Evacuate { .. } | MoveRequest::Replace { .. } => {
@@ -119,8 +119,8 @@ impl Transfers for Host {
             let lease = core.store.get::<ChainLease>(promise.id.as_slice())?;
             let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
             let Some(lease) = lease else { continue };
-            // Its activation need not be deep: the record has a later nonce, so it stands and falls with that. Until a claim, a
-            // lease is paid up to its start.
+            // Its activation need not be confirmed: the record has a later nonce, so it stands and falls with that. Until a
+            // claim, a lease is paid up to its start.
             let activated_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
             let machines = Arc::clone(machines);
             let id = promise.id;

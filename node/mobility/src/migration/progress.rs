@@ -1,4 +1,4 @@
-//! How far the machines are that are copied at this moment. It is told to people, and decides nothing.
+//! How far the machines are that are copied at this moment. It is shown to people, and decides nothing.
 
 use std::{collections::HashMap, convert::Infallible, time::Duration};
 
@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use sublet_market::MoveProgress;
 use tokio::time::sleep;
 
-/// Often enough for somebody who looks on.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Often enough for somebody who watches.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// By the lease that a machine has here.
 #[derive(Default)]
@@ -32,16 +32,16 @@ impl Line<'_> {
         self.0.0.lock().insert(self.1, progress);
     }
 
-    /// Notes what `look` finds, again and again.
+    /// Notes what `poll` finds, again and again.
     pub(crate) async fn follow<F: Future<Output = Option<MoveProgress>>>(
         self,
-        look: impl Fn() -> F,
+        poll: impl Fn() -> F,
     ) -> Infallible {
         loop {
-            if let Some(progress) = look().await {
+            if let Some(progress) = poll().await {
                 self.note(progress);
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

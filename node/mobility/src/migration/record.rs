@@ -17,7 +17,7 @@ use sublet_provider::promises;
 use sublet_store::{Arrival, ChainLease, Promise};
 use tokio::time::timeout;
 
-use super::source::cold::has_begun;
+use super::source::cold::{has_begun, is_ordered_out};
 use crate::migration::error::MigrationError;
 
 /// What two nodes may differ by in their reckoning of the chain's time, seconds.
@@ -34,7 +34,7 @@ impl Records<'_> {
     /// The step that begins the billing: of a machine that has come from another provider, with the record of that.
     pub(super) async fn activate(&self, id: B256) -> Result<(), EngineError> {
         let promise = self.core.store.get::<Promise>(id.as_slice())?;
-        let record = promise.and_then(|promise| record_of(&promise, 0));
+        let record = promise.and_then(|promise| record_of(&promise));
         if let Some((order, migration)) = record.filter(|_| self.core.chain.migrations().records_moves()) {
             let sent = self.activate_and_record(order, migration).await;
             // Either way: a reorganisation may have taken an earlier one back.
@@ -56,7 +56,7 @@ impl Records<'_> {
 
     pub(super) async fn record_move(&self, id: B256, activated_at: u64) -> Result<(), EngineError> {
         let promise = self.core.store.get::<Promise>(id.as_slice())?.filter(is_unrecorded);
-        let Some((order, migration)) = promise.and_then(|promise| record_of(&promise, 0)) else {
+        let Some((order, migration)) = promise.and_then(|promise| record_of(&promise)) else {
             return Ok(());
         };
         // The source's reckoning of the chain's time may be ahead of the next block.
@@ -110,10 +110,8 @@ impl Records<'_> {
         migration: &Migration,
     ) -> Result<bool, EngineError> {
         let promise = self.core.store.find::<Promise>(order.from.as_slice())?;
-        let is_meant = |promise: &Promise| {
-            order.taker == node && order.giver == self.core.node && is_signed(order, promise.bid.order.node)
-        };
-        let departure = promise.filter(is_meant).and_then(|promise| promise.departure);
+        let promise = promise.filter(|promise| is_ordered_out(self.core, node, order, promise));
+        let departure = promise.and_then(|promise| promise.departure);
         let release = departure.filter(|left| left.order.to == order.to).and_then(|left| left.release);
         let Some(left) = release.map(|release| release.left) else { return Ok(false) };
         Ok((migration.machine, migration.from_lease, migration.to_lease)
@@ -168,16 +166,19 @@ impl Records<'_> {
         order: MoveOrder,
         migration: Migration,
     ) -> Result<Option<[OrderSignature; 2]>, EngineError> {
-        let is_taker = order.taker == self.core.node;
-        let (other, its_lease) = if is_taker { (order.giver, order.from) } else { (order.taker, order.to) };
-        if is_taker && !self.is_borne_out(&migration).await? {
+        let is_destination = order.taker == self.core.node;
+        let (other, its_lease) =
+            if is_destination { (order.giver, order.from) } else { (order.taker, order.to) };
+        if is_destination && !self.is_borne_out(&migration).await? {
             tracing::warn!(lease = %order.to, "not signing the record of a migration: the chain contradicts its source");
             return Ok(None);
         }
         let digest = self.core.chain.migrations().migration_digest(&migration)?;
         let ours = self.core.account.sign_digest(digest).await?;
         match ask(self.core, other, its_lease, &MoveRequest::Sign { order, migration }).await?.0 {
-            MoveAnswer::Signed(theirs) => Ok(Some(if is_taker { [theirs, ours] } else { [ours, theirs] })),
+            MoveAnswer::Signed(theirs) => {
+                Ok(Some(if is_destination { [theirs, ours] } else { [ours, theirs] }))
+            }
             MoveAnswer::NotNow(why) => Err(MigrationError::SignatureDeferred { why }.into()),
             no => {
                 tracing::warn!(lease = %order.to, %no, "the other provider does not sign where the machine runs");
@@ -195,10 +196,8 @@ impl Records<'_> {
         let Some(signatures) = self.signatures(order, migration).await? else { return Ok(()) };
         match self.core.account.execute(Call::RecordMove { migration, signatures }).await {
             Ok(report) => {
-                let machine = migration.machine;
-                let tx = report.hash;
-                let gas = report.gas_used;
-                tracing::info!(lease = %order.to, %machine, %tx, gas, "it is on record where the machine runs");
+                tracing::info!(lease = %order.to, machine = %migration.machine, tx = %report.hash, gas = report.gas_used,
+                    "it is on record where the machine runs");
             }
             // It is there already, sent before a crash, or contradicts another one: that does not change.
             Err(error @ ChainError::Reverted { .. }) => {
@@ -210,8 +209,8 @@ impl Records<'_> {
     }
 }
 
-/// The record of a machine that has come, with its buyer's order; `started_at` as in [`Migration`].
-fn record_of(promise: &Promise, started_at: u64) -> Option<(MoveOrder, Migration)> {
+/// The record of a machine that has come, with its buyer's order. It has no `started_at` yet: see [`Migration`].
+fn record_of(promise: &Promise) -> Option<(MoveOrder, Migration)> {
     let arrival = promise.arrival.as_ref()?;
     let order = arrival.order;
     let left = arrival.release?.left;
@@ -221,7 +220,7 @@ fn record_of(promise: &Promise, started_at: u64) -> Option<(MoveOrder, Migration
         to_lease: order.to,
         constraints: promise.spec.hash_struct(),
         stopped_at: left.stopped_at,
-        started_at,
+        started_at: 0,
         performance: left.performance,
         charge: left.charge,
     };

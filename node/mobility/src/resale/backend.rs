@@ -1,5 +1,5 @@
-//! Machines of partners beside those of this host, as one backend: what is done to a machine that is sublet is done by the lease in
-//! which it stands.
+//! Machines of counterparties beside those of this host, as one backend: what is done to a machine that is sublet is done by
+//! the lease in which it stands.
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep};
 
 use super::Resale;
 
-/// How long one call waits for a partner's machine: then the engine asks again.
+/// How long one call waits for a counterparty's machine: then the engine asks again.
 const STARTS_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 fn passing(error: EngineError) -> AdapterError {
     match error {
@@ -67,7 +67,7 @@ impl Resale {
         }))
     }
 
-    /// Waits until the partner's machine runs.
+    /// Waits until the counterparty's machine runs.
     async fn until_running(&self, lease: B256) -> Result<Instance, AdapterError> {
         let deadline = Instant::now() + STARTS_WITHIN;
         while Instant::now() < deadline {
@@ -80,7 +80,7 @@ impl Resale {
             }
             match self.instance(&purchase)? {
                 Some(instance) if instance.is_running() => return Ok(instance),
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
         Err(AdapterError::retryable(
@@ -132,7 +132,7 @@ impl Backend for Resale {
         self.own.capacity().await
     }
 
-    /// The partner judges what is sublet, when it is asked.
+    /// The counterparty judges what is sublet, when it is asked.
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
         if is_sublet(&spec.traits) { Ok(()) } else { self.own.validate(spec, manifest).await }
     }
@@ -160,11 +160,9 @@ impl Backend for Resale {
 
     async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
         let mut all = self.own.list().await?;
-        let bought = self.core.store.all::<Purchase>().map_err(|e| passing(e.into()))?;
-        for purchase in
-            bought.iter().filter(|purchase| purchase.serves.is_some() && purchase.ending.is_none())
-        {
-            all.extend(self.instance(purchase)?);
+        let bought = self.core.store.all_where(|it: &Purchase| it.serves.is_some() && it.ending.is_none());
+        for purchase in bought.map_err(|e| passing(e.into()))? {
+            all.extend(self.instance(&purchase)?);
         }
         all.sort_by_key(|instance| instance.lease);
         Ok(all)
@@ -206,12 +204,12 @@ impl Backend for Resale {
 #[async_trait]
 impl Catalog for Resale {
     async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        let mut wares = match self.own.capabilities().catalog {
+        let mut offers = match self.own.capabilities().catalog {
             Some(catalog) => catalog.wares().await?,
             None => Vec::new(),
         };
-        wares.extend(self.resold_offers().await.map_err(passing)?);
-        Ok(wares)
+        offers.extend(self.resold_offers().await.map_err(passing)?);
+        Ok(offers)
     }
 }
 
@@ -281,7 +279,7 @@ impl Isolation for Resale {
 
 #[async_trait]
 impl Meter for Resale {
-    /// What the partner has last signed of it.
+    /// What the counterparty has last signed of it.
     async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
         let Some(purchase) = self.bought(lease)? else {
             return self.own.capabilities().meter()?.usage(lease).await;

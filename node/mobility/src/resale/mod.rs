@@ -1,7 +1,7 @@
 //! Resale: a full host sells machines of other providers, with a margin on their price.
 //!
 //! ```text
-//!   buyer ──── its lease: our rate, our bond ────▶ this node ──── our lease: their rate, their bond ────▶ partner: the machine
+//!   buyer ──── its lease: our rate, our bond ────▶ this node ──── our lease: their rate, their bond ────▶ counterparty: the machine
 //!     Ask ──────────────────────────────────────▶ wants a mandate
 //!     Buy, with its mandate ────────────────────▶ bids with the buyer's manifest ────────────────────────▶ accepts, holds its room
 //!                                                 settles both leases in one transaction, or none
@@ -9,12 +9,12 @@
 //!     its own streams, sealed ──────────────────▶ passes them on ────────────────────────────────────────▶ opens the seal
 //! ```
 //!
-//! To the engine this is a backend: a machine runs when the partner's does, and is removed by closing the lease that
+//! To the engine this is a backend: a machine runs when the counterparty's does, and is removed by closing the lease that
 //! it stands in. So each step of a promise is as with machines of this host. Nothing is remembered but the purchase, which names
 //! the lease that it serves ([`Sublease`](sublet_store::Sublease)).
 //!
-//! What of a partner is let as a partner's own is no machine of the partner: offers that say `sublet=yes` are never bought for
-//! others. So no chain is longer than this, and none leads back.
+//! What a counterparty resells is not its own machine: offers that say `sublet=yes` are never bought for others.
+//! So no chain is longer than this, and none leads back.
 
 mod backend;
 mod reconcile;
@@ -35,14 +35,14 @@ use sublet_market::{
 use sublet_provider::commitments::{self, Commitments};
 use sublet_store::{OfferTemplate, Purchase, SUBLET, is_sublet};
 
-/// A partner has so many seconds less to start a machine than this node: should it never start, there is time to give the lease
-/// up that depends on it, at the price of an early exit.
+/// A counterparty has so many seconds less to start a machine than this node: should it never start, there is time to give the
+/// lease up that depends on it, at the price of an early exit.
 const HEAD_START: u32 = 120;
 /// What is bought lasts so many seconds longer than what is sold: it begins first, and is closed last.
 const SPARE: u32 = 300;
 /// How long a bid for a machine that is sold on stands, seconds.
 const BID_LIFE: u32 = 60;
-/// What of a partner's offer is about the machine, and so true of ours: the keys of its traits.
+/// What of a counterparty's offer is about the machine, and so true of ours: the keys of its traits.
 const FACTS: [&str; 13] = [
     "accel",
     "adapter",
@@ -62,11 +62,11 @@ const FACTS: [&str; 13] = [
 /// What the operator has decided about subletting.
 #[derive(Debug, Clone)]
 pub struct ResaleSettings {
-    /// What is put on the partner's price, in percent of it.
+    /// What is put on the counterparty's price, in percent of it.
     pub margin_percent: u32,
     /// How much may be sublet, in percent of this host's own capacity.
     pub max_share: u8,
-    /// What the offers of partners must say.
+    /// What the offers of counterparties must say.
     pub allow: Traits,
 }
 
@@ -94,18 +94,18 @@ fn is_of_the_machine(fact: &str) -> bool {
     fact.split_once('=').is_some_and(|(key, _)| FACTS.contains(&key))
 }
 
-/// What is offered in place of `own`, which is sold out, where `partner` has room; nothing where its terms leave none for ours.
-fn sold_on(own: &OfferTerms, partner: &Offer, settings: &ResaleSettings) -> Option<OfferTerms> {
-    let activate_within = partner.activate_within.checked_add(HEAD_START)?;
-    let longest = partner.max_duration.checked_sub(activate_within.checked_add(SPARE)?)?;
-    let min_duration = own.min_duration.max(partner.min_duration);
+/// What is offered in place of the sold-out `own` where `counterparty` has room; nothing where its terms leave none for ours.
+fn sold_on(own: &OfferTerms, counterparty: &Offer, settings: &ResaleSettings) -> Option<OfferTerms> {
+    let activate_within = counterparty.activate_within.checked_add(HEAD_START)?;
+    let longest = counterparty.max_duration.checked_sub(activate_within.checked_add(SPARE)?)?;
+    let min_duration = own.min_duration.max(counterparty.min_duration);
     let max_duration = own.max_duration.min(longest);
-    let facts = partner.traits.iter().filter(|fact| is_of_the_machine(fact)).chain([SUBLET]);
+    let facts = counterparty.traits.iter().filter(|fact| is_of_the_machine(fact)).chain([SUBLET]);
     let terms = OfferTerms {
         unit: own.unit,
         units: 1,
-        price_per_second: settings.price(partner.price_per_second),
-        bond_seconds: partner.bond_seconds,
+        price_per_second: settings.price(counterparty.price_per_second),
+        bond_seconds: counterparty.bond_seconds,
         min_duration,
         max_duration,
         activate_within,
@@ -162,7 +162,7 @@ impl Resale {
         Ok(true)
     }
 
-    /// What can be let of partners: nothing while anything of this host is left.
+    /// What can be let of counterparties: nothing while anything of this host is left.
     async fn resold_offers(&self) -> Result<Vec<Ware>, EngineError> {
         let Some(settings) = &self.settings else { return Ok(Vec::new()) };
         let capacity = self.own.capacity().await?;
@@ -177,19 +177,19 @@ impl Resale {
         if own.iter().any(is_left) {
             return Ok(Vec::new());
         }
-        let mut wares = Vec::new();
+        let mut offers = Vec::new();
         for OfferTemplate { series, terms: own, .. } in own {
             let units = settings.units(&capacity, &own.unit);
-            let partner = if units > 0 { self.best_partner(&own, settings)? } else { None };
-            let terms = partner.and_then(|quote| sold_on(&own, &quote.offer.order, settings));
+            let counterparty = if units > 0 { self.best_counterparty(&own, settings)? } else { None };
+            let terms = counterparty.and_then(|quote| sold_on(&own, &quote.offer.order, settings));
             let name = format!("overflow/{series:016x}");
-            wares.extend(terms.map(|terms| Ware { name, terms: OfferTerms { units, ..terms } }));
+            offers.extend(terms.map(|terms| Ware { name, terms: OfferTerms { units, ..terms } }));
         }
-        Ok(wares)
+        Ok(offers)
     }
 
     /// The cheapest offer of another that does for what we offer, and that we can pay.
-    fn best_partner(
+    fn best_counterparty(
         &self,
         own: &OfferTerms,
         settings: &ResaleSettings,
@@ -248,17 +248,18 @@ mod tests {
     }
 
     #[test]
-    fn an_offer_says_what_is_true_of_the_partners_machine_and_ends_before_it() {
-        let mut partner = quote().offer.order;
+    fn an_offer_says_what_is_true_of_the_resold_machine_and_ends_before_it() {
+        let mut counterparty = quote().offer.order;
         let traits = ["region=eu", "disk-kept=3600s", "image=tiny", "snapshots=3"];
-        partner.traits = Traits::new(traits).unwrap();
-        let own = OfferTerms { burn: true, traits: Traits::new(["region=us"]).unwrap(), ..partner.terms() };
-        let terms = sold_on(&own, &partner, &settings()).unwrap();
+        counterparty.traits = Traits::new(traits).unwrap();
+        let own =
+            OfferTerms { burn: true, traits: Traits::new(["region=us"]).unwrap(), ..counterparty.terms() };
+        let terms = sold_on(&own, &counterparty, &settings()).unwrap();
         assert_eq!(terms.traits, Traits::new(["image=tiny", "region=eu", SUBLET]).unwrap());
-        assert_eq!(terms.price_per_second, partner.price_per_second * 11 / 10);
-        assert!(terms.activate_within > partner.activate_within && terms.burn);
-        assert!(terms.max_duration + terms.activate_within + SPARE <= partner.max_duration);
-        let short = Offer { max_duration: partner.min_duration + 100, ..partner };
+        assert_eq!(terms.price_per_second, counterparty.price_per_second * 11 / 10);
+        assert!(terms.activate_within > counterparty.activate_within && terms.burn);
+        assert!(terms.max_duration + terms.activate_within + SPARE <= counterparty.max_duration);
+        let short = Offer { max_duration: counterparty.min_duration + 100, ..counterparty };
         assert_eq!(sold_on(&own, &short, &settings()), None);
     }
 

@@ -24,7 +24,7 @@ fn missing(purchase: &Purchase, sold: &ChainLease, bought: &ChainLease) -> u128 
 }
 
 impl Resale {
-    /// Looks after what was bought for others.
+    /// Reconciles what was bought for others.
     pub(crate) fn reconcile_bought(self: &Arc<Self>, jobs: &Arc<Jobs>) -> Result<(), EngineError> {
         for purchase in self.core.store.all::<Purchase>()? {
             let Some(serves) = purchase.serves.filter(|_| purchase.ending.is_none()) else { continue };
@@ -36,7 +36,7 @@ impl Resale {
                 self.buyer.endings.release(purchase.id)?;
                 continue;
             }
-            let (Some(since), Some(_)) = (sold.started_at(), bought.started_at()) else { continue };
+            let Some(since) = bought.started_at().and(sold.started_at()) else { continue };
             let more = missing(&purchase, &sold, &bought);
             if more > 0 {
                 self.buyer.funding.grant(purchase.id, more, 0)?;
@@ -57,11 +57,12 @@ impl Resale {
         Ok(())
     }
 
-    /// Puts on record that the machine of a lease of ours has run at a partner's from its first second, `since`.
+    /// Puts on record that the machine of a lease of ours has run at a counterparty's from its first second, `since`.
     async fn record_place(&self, purchase: Purchase, rate: u64, since: u64) -> Result<(), EngineError> {
         let id = purchase.id;
         let is_recorded = |purchase: Purchase| purchase.serves.is_none_or(|serves| serves.recorded);
-        let (Some(serves), Some(accept)) = (purchase.serves, &purchase.accept) else { return Ok(()) };
+        let Some(serves) = purchase.serves else { return Ok(()) };
+        let Some(accept) = &purchase.accept else { return Ok(()) };
         if self.core.store.get::<Purchase>(id.as_slice())?.is_none_or(is_recorded) {
             return Ok(());
         }
@@ -75,8 +76,8 @@ impl Resale {
             performance: B256::ZERO,
             charge: charge(B256::ZERO, rate, since, since),
         };
-        let partner = accept.order.node;
-        let order = Tracker::new(&self.buyer).signed_order(serves.lease, id, self.core.node, partner)?;
+        let order =
+            Tracker::new(&self.buyer).signed_order(serves.lease, id, self.core.node, accept.order.node)?;
         Records { core: &self.core }.put_on_record(order, migration).await?;
         self.core.store.update::<Purchase>(id.as_slice(), |purchase| {
             purchase.serves.iter_mut().for_each(|serves| serves.recorded = true);

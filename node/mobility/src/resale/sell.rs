@@ -1,4 +1,4 @@
-//! Selling what a partner has: it is bought before it is promised, and both leases open in one transaction.
+//! Selling what a counterparty has: it is bought before it is promised, and both leases open in one transaction.
 //!
 //! So the buyer must leave the settlement to this node, by a mandate (sales.rs), and hears that its bid is accepted only once the
 //! lease is there: with our signature before that, it could open its lease alone.
@@ -30,13 +30,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{BID_LIFE, HEAD_START, Resale, ResaleSettings, SPARE, first_hand, is_of_the_machine};
 
-/// How long partners may take to accept. The buyer's node waits eight seconds for all of it.
+/// How long counterparties may take to accept. The buyer's node waits eight seconds for all of it.
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(3);
 /// How long the buyer waits for the block. Where blocks take longer, the chain tells it.
 const OPENED_WITHIN: Duration = Duration::from_secs(4);
 /// How long a sale waits for earlier ones.
 const TURN_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const UNDER_WAY: &str = "the lease is being opened: the chain shows it in a moment";
 
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ fn bid_for(request: &Request, accept: &Accept, settings: &ResaleSettings) -> Res
         units: request.spec.units,
         traits: traits.map_err(|error| decline(DeclineCode::Malformed, &error.to_string()))?,
         max_rate: u64::try_from(settings.cost(accept.rate.into())).unwrap_or(u64::MAX),
-        // The partner has as much to lose as we have.
+        // The counterparty has as much to lose as we have.
         min_bond: Some(settings.cost(accept.bond())),
         min_points: 0,
         duration: request.bid.order.duration.saturating_add(SPARE),
@@ -81,23 +81,23 @@ fn bid_for(request: &Request, accept: &Accept, settings: &ResaleSettings) -> Res
 
 impl Resale {
     /// Bids for a machine that is to be sold on, and gives the purchase once a provider has accepted: nothing where none has within
-    /// `limit`. It is settled by [`Call::SettleAll`], or lapses.
+    /// [`ACCEPTED_WITHIN`]. It is settled by [`Call::SettleAll`], or lapses.
     ///
     /// # Errors
     /// The bid cannot be posted.
-    async fn reserve(&self, new: NewBid, limit: Duration) -> Result<Option<Purchase>, EngineError> {
-        // A partner can accept a bid that is withdrawn at once, and then holds its capacity for nobody.
+    async fn reserve(&self, new: NewBid) -> Result<Option<Purchase>, EngineError> {
+        // A counterparty can accept a bid that is withdrawn at once, and then holds its capacity for nobody.
         if self.buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?.is_empty() {
             return Ok(None);
         }
         let (Purchase { id, .. }, _) = self.buyer.bids.post_bid(new).await?;
-        let deadline = Instant::now() + limit;
+        let deadline = Instant::now() + ACCEPTED_WITHIN;
         while Instant::now() < deadline {
             let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
             match purchase.filter(|purchase| purchase.phase != BuyerPhase::Seeking) {
                 Some(purchase) if purchase.phase == BuyerPhase::Accepted => return Ok(Some(purchase)),
                 Some(_) => break,
-                None => sleep(LOOK_EVERY).await,
+                None => sleep(POLL_INTERVAL).await,
             }
         }
         self.buyer.endings.release(id)?;
@@ -116,7 +116,7 @@ impl Resale {
                     ));
                 }
                 Some(promise) if promise.settled_at > 0 => return Ok(accept),
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
         Err(decline(DeclineCode::Busy, UNDER_WAY))
@@ -153,9 +153,9 @@ impl Reseller for Resale {
         let Ok(buying) = timeout(TURN_WITHIN, self.buying.lock()).await else {
             return no(DeclineCode::Busy, "the provider is leasing another machine: ask again");
         };
-        // Before a partner is asked: one whose accept is not settled refuses this node for minutes.
+        // Before a counterparty is asked: one whose accept is not settled refuses this node for minutes.
         Box::pin(admission.check_resale(&request, accept.order.settle_by)).await?;
-        let bought = match self.reserve(bid, ACCEPTED_WITHIN).await {
+        let bought = match self.reserve(bid).await {
             Ok(Some(purchase)) => purchase.id,
             Ok(None) => {
                 return no(
@@ -200,7 +200,7 @@ impl Reseller for Resale {
         let share = capacity.checked_mul(percent.into());
         let fits = |(share, taken): (Resources, Resources)| share.covers(&taken);
         let left = offers.units_left(offer.series, commitments).map_err(|e| busy(&e))?;
-        // Buying the partner's last unit withdraws our own offer.
+        // Buying the counterparty's last unit withdraws our own offer.
         let is_bought = self.bought_for(request.id).map_err(|e| busy(&e))?.is_some();
         if (is_bought || left >= request.spec.units) && share.zip(taken).is_some_and(fits) {
             return Ok(());
@@ -229,8 +229,8 @@ impl Reseller for Resale {
 
     async fn open_host(&self, lease: B256) -> Result<Connection, EngineError> {
         let bought = self.bought_for(lease)?.and_then(|bought| Some((bought.accept?.order.node, bought.id)));
-        let (partner, id) = bought.ok_or(NothingLeased(lease))?;
-        self.buyer.tunnels.open_for_tenant(partner, id).await
+        let (counterparty, id) = bought.ok_or(NothingLeased(lease))?;
+        self.buyer.tunnels.open_for_tenant(counterparty, id).await
     }
 
     fn reconcile(self: Arc<Self>, jobs: &Arc<Jobs>) -> Result<(), EngineError> {

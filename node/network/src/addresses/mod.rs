@@ -53,7 +53,7 @@ impl Addresses {
         Ok(())
     }
 
-    /// Changes an address, and has its ingress told without a pause.
+    /// Changes an address, and has its ingress notified without a pause.
     fn change(&self, label: &str, change: impl FnOnce(&mut PublicAddress)) -> Result<(), EngineError> {
         self.core.store.update(label.as_bytes(), change)?;
         self.jobs.hurry(keccak256(label));
@@ -138,10 +138,10 @@ impl Addresses {
         }
     }
 
-    /// Removes an address. It stays listed as ending for as long as its ingress cannot be told.
+    /// Removes an address. It stays listed as ending for as long as its ingress cannot be notified.
     ///
     /// # Errors
-    /// There is none of this name, it belongs to a workload, or its ingress cannot be told now.
+    /// There is none of this name, it belongs to a workload, or its ingress cannot be notified now.
     pub async fn remove(&self, label: &str) -> Result<(), EngineError> {
         let _turn = self.turns.lock(keccak256(label)).await;
         let address = self.find(label)?.ok_or_else(|| AddressError::Unknown { name: label.to_owned() })?;

@@ -58,19 +58,19 @@ impl Addresses {
                 new.failure = Some((address.failure.as_ref().map_or(now, |it| it.0), error.to_string()))
             }
         }
-        if let (Some((before, old)), Ok((_, status))) = (&address.served, &served)
+        if let Some((before, old)) = &address.served
+            && let Ok((_, status)) = &served
             // Its owner knows of a change that it has ordered.
             && address.via.is_none_or(|via| via == *before)
             && old.host != status.host
         {
             let name = &address.route.label;
-            let lease = address.route.lease;
             let remedy = match &address.route.domain {
                 Some(domain) => format!("point the DNS record of {domain} to {}", status.host),
                 None => "update what points to the old address".to_owned(),
             };
             let what = format!("the address {name} is now {}", status.url(&status.host));
-            self.core.report_addresses(lease, what, remedy)?;
+            self.core.report_addresses(address.route.lease, what, remedy)?;
         }
         if new != *address {
             self.core.store.update::<PublicAddress>(address.route.label.as_bytes(), |stored| {
@@ -163,7 +163,7 @@ impl Addresses {
 
     async fn release_all(&self, label: &str, except: Option<B256>) -> Result<(), EngineError> {
         let Some(PublicAddress { route, asked, .. }) = self.find(label)? else { return Ok(()) };
-        // One that cannot be told must not keep the route at the others.
+        // One that cannot be notified must not keep the route at the others.
         let mut outcome = Ok(());
         for ingress in asked.into_iter().filter(|ingress| Some(*ingress) != except) {
             let released = Box::pin(self.release(&route, ingress)).await;
@@ -183,11 +183,11 @@ impl Addresses {
         for ticket in tickets.into_iter().filter(|ticket| is_for(ticket, route, ingress)) {
             self.buyer.ports.unshare(route.lease, ticket.number).await?;
         }
-        let told =
+        let notified =
             self.tell(ingress, route.lease, &Inquiry::RemoveRoute { label: route.label.clone() }).await;
         let is_provider =
             self.buyer.purchases.running(route.lease).is_ok_and(|(_, provider)| provider == ingress);
-        if is_provider { told.map(drop) } else { Ok(()) }
+        if is_provider { notified.map(drop) } else { Ok(()) }
     }
 }
 

@@ -82,7 +82,7 @@ impl Reconciler for Links {
             let stays = running.contains_key(lease);
             if !stays {
                 task.abort();
-                linker.nets.troubles.lock().remove(lease);
+                linker.nets.last_errors.lock().remove(lease);
             }
             stays
         });
@@ -106,7 +106,7 @@ impl Linker {
         loop {
             let Err(error) = self.link_once(net, member, &mut names).await;
             tracing::debug!(lease = %member.lease, net = net.name, %error, "not connected to its network");
-            self.nets.troubles.lock().insert(member.lease, error.to_string());
+            self.nets.last_errors.lock().insert(member.lease, error.to_string());
             sleep(PAUSE).await;
         }
     }

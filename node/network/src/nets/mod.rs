@@ -5,7 +5,7 @@
 //!              └── provider's node ── tunnel ── Switch ── tunnel ── provider's node ──┘
 //! ```
 //!
-//! Machines are told of each other over ssh, when one comes or goes, and again whenever one has been silent:
+//! Machines are notified of each other over ssh, when one comes or goes, and again whenever one has been silent:
 //! then it may have started anew.
 
 mod links;
@@ -29,11 +29,11 @@ use sublet_store::{Net, NetPlace, Purchase};
 use self::switch::Switch;
 
 /// Networks of one node.
-const MOST_NETS: usize = 16;
+const MAX_NETS: usize = 16;
 /// Machines in one network.
-const MOST_MACHINES: u8 = 64;
+const MAX_MACHINES: u8 = 64;
 /// The name of the network card in the machine has 15 bytes, `wg-` among them.
-const MOST_NAME_BYTES: usize = 12;
+const MAX_NAME_BYTES: usize = 12;
 /// This node's host number in each network; machines have those after it.
 const NODE: u8 = 1;
 
@@ -42,7 +42,7 @@ pub struct Nets {
     core: Arc<Core>,
     switches: Mutex<HashMap<String, Arc<Switch>>>,
     /// Why machines are not connected.
-    troubles: Mutex<HashMap<B256, String>>,
+    last_errors: Mutex<HashMap<B256, String>>,
     /// The public keys that machines have said. By address, so that the others do not forget a machine that moves.
     keys: Mutex<HashMap<Ipv4Addr, String>>,
 }
@@ -82,7 +82,7 @@ impl BuyerHook for Nets {
 impl Nets {
     /// Nothing happens before [`Nets::run`].
     pub fn new(core: Arc<Core>) -> Self {
-        Self { core, switches: Mutex::default(), troubles: Mutex::default(), keys: Mutex::default() }
+        Self { core, switches: Mutex::default(), last_errors: Mutex::default(), keys: Mutex::default() }
     }
 
     fn switch(&self, net: &str) -> Arc<Switch> {
@@ -95,15 +95,15 @@ impl Nets {
     /// The name cannot be used, or there are too many.
     pub fn create(&self, name: &str) -> Result<Net, EngineError> {
         let starts_well = name.starts_with(|first: char| first.is_ascii_lowercase());
-        if !starts_well || name.len() > MOST_NAME_BYTES || check_host_name(name).is_err() {
-            return Err(NetError::InvalidName { name: name.to_owned(), max: MOST_NAME_BYTES }.into());
+        if !starts_well || name.len() > MAX_NAME_BYTES || check_host_name(name).is_err() {
+            return Err(NetError::InvalidName { name: name.to_owned(), max: MAX_NAME_BYTES }.into());
         }
         let nets = self.core.store.all::<Net>()?;
         if nets.iter().any(|net| net.name == name) {
             return Err(NetError::Exists { name: name.to_owned() }.into());
         }
         let number = (1..=u8::MAX).find(|number| nets.iter().all(|net| net.number != *number));
-        let number = number.filter(|_| nets.len() < MOST_NETS).ok_or(NetError::TooMany { max: MOST_NETS })?;
+        let number = number.filter(|_| nets.len() < MAX_NETS).ok_or(NetError::TooMany { max: MAX_NETS })?;
         let net = Net { name: name.to_owned(), number };
         self.core.store.put(&net)?;
         Ok(net)
@@ -144,10 +144,8 @@ impl Nets {
     /// Those whose bids and leases are not over, by address.
     fn members(&self, net: &str) -> Result<Vec<Member>, EngineError> {
         let switch = self.switch(net);
-        let purchases = self.core.store.all::<Purchase>()?.into_iter().filter(Purchase::is_open);
-        let mut purchases: Vec<Purchase> = purchases
-            .filter(|purchase| purchase.net.as_ref().is_some_and(|place| place.net == net))
-            .collect();
+        let is_member = |it: &Purchase| it.is_open() && it.net.as_ref().is_some_and(|place| place.net == net);
+        let mut purchases = self.core.store.all_where(is_member)?;
         keep_one_lease_each(&mut purchases);
         let is_alone = purchases.len() == 1;
         let mut members: Vec<Member> = purchases
@@ -155,13 +153,13 @@ impl Nets {
             .filter_map(|purchase| {
                 let place = purchase.net?;
                 let connected = switch.hears(place.address, is_alone);
-                let trouble = self.troubles.lock().get(&purchase.id).cloned();
+                let last_error = self.last_errors.lock().get(&purchase.id).cloned();
                 Some(Member {
                     lease: purchase.id,
                     name: purchase.manifest.hostname.unwrap_or_default(),
                     address: place.address,
                     connected,
-                    trouble: trouble.filter(|_| !connected),
+                    trouble: last_error.filter(|_| !connected),
                     runs: purchase.phase == BuyerPhase::Leased && purchase.reached && !purchase.stopped,
                 })
             })
@@ -177,9 +175,9 @@ impl Nets {
             return Err(NetError::MachineNeedsName { name: name.to_owned() }.into());
         }
         let taken = self.members(name)?;
-        let mut free = (NODE + 1..=NODE + MOST_MACHINES).map(|host| net.address(host));
+        let mut free = (NODE + 1..=NODE + MAX_MACHINES).map(|host| net.address(host));
         let free = free.find(|address| taken.iter().all(|member| member.address != *address));
-        let address = free.ok_or_else(|| NetError::Full { name: name.to_owned(), max: MOST_MACHINES })?;
+        let address = free.ok_or_else(|| NetError::Full { name: name.to_owned(), max: MAX_MACHINES })?;
         Ok(NetPlace { net: name.to_owned(), address })
     }
 

@@ -22,7 +22,7 @@ use tokio::{
 /// Packets that wait for a machine; what comes beside them is lost, as on every network.
 const WAITING: usize = 256;
 /// Sessions of one machine whose numbers are remembered: three with each of 64 others, and some that came to nothing.
-const MOST_SESSIONS: usize = 256;
+const MAX_SESSIONS: usize = 256;
 /// How often machines tell each other that they are there, seconds.
 pub(super) const KEEPALIVE: u16 = 20;
 /// How long a machine that has somebody to tell may be silent before it is set up anew.
@@ -65,13 +65,14 @@ impl State {
 
     /// A machine has named a session of its own. Nobody takes a number that is another's.
     fn learn(&mut self, of: Ipv4Addr, session: Option<u32>) {
-        let (Some(session), Some(port)) = (session, self.ports.get_mut(&of)) else { return };
+        let Some(session) = session else { return };
+        let Some(port) = self.ports.get_mut(&of) else { return };
         if self.sessions.contains_key(&session) {
             return;
         }
         self.sessions.insert(session, of);
         port.sessions.push_back(session);
-        if port.sessions.len() > MOST_SESSIONS
+        if port.sessions.len() > MAX_SESSIONS
             && let Some(oldest) = port.sessions.pop_front()
         {
             self.sessions.remove(&oldest);
@@ -142,7 +143,7 @@ impl Switch {
                 }
             }
         };
-        let told = async {
+        let sent = async {
             while let Some(message) = messages.recv().await {
                 write_datagram(&mut to, &message).await?;
             }
@@ -150,7 +151,7 @@ impl Switch {
         };
         tokio::select! {
             ended = heard => ended,
-            ended = told => ended,
+            ended = sent => ended,
         }
     }
 }

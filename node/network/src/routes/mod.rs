@@ -100,7 +100,7 @@ impl Routes {
             functions: Mutex::default(),
             changing: Mutex::default(),
         };
-        // Before the ingress listens, or its first visitors would get 404. The first sweep repeats it, and reports a failure.
+        // Before the ingress listens, or its first clients would get 404. The first sweep repeats it, and reports a failure.
         let _ = routes.reload();
         routes
     }

@@ -267,7 +267,7 @@ impl Gasless {
         };
         let decided = async {
             loop {
-                match self.look(direction, &order, after).await {
+                match self.poll_order(direction, &order, after).await {
                     Ok(Some(outcome)) => return outcome,
                     Ok(None) => {}
                     Err(error) => tracing::debug!(%error, "cannot look for a relayed order; trying again"),
@@ -281,7 +281,7 @@ impl Gasless {
     }
 
     /// The order's transaction, or none if it has expired; `None` while either can come.
-    async fn look(
+    async fn poll_order(
         &self,
         direction: Direction,
         order: &RelayOrder,

@@ -1,6 +1,6 @@
 //! Sends other wallets' deposits and withdrawals, each for a fee that covers the most its gas can cost.
 //!
-//! An owner can make its order fail, which the gate bounds. Those who have paid here before are served when strangers are not.
+//! An owner can make its order fail, which the gate bounds. Those who have paid here before are served when others are not.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, StoreError};
 use tokio::time::Instant;
 
-/// How long a quoted fee is given out again, so that strangers' questions cost few requests to the endpoint.
+/// How long a quoted fee is given out again, so that untrusted peers' questions cost few requests to the endpoint.
 const FEE_LIFE: Duration = Duration::from_secs(5);
 /// The store's key of the owners that have paid this relayer, the latest first, and how many are remembered.
 const CUSTOMERS: &str = "relay_customers";

@@ -10,7 +10,9 @@ use futures::future::try_join_all;
 use parking_lot::Mutex;
 use sublet_chain::ChainError;
 use sublet_core::{Core, EngineError};
-use sublet_market::reserved::{Lot, MAX_SALE_LIFE_SECONDS, ReservationId, Sale, Series, SignedSale, Wish};
+use sublet_market::reserved::{
+    Holding, Lot, MAX_SALE_LIFE_SECONDS, ReservationId, Sale, Series, SignedSale, Wish,
+};
 use sublet_p2p::GossipVerdict;
 
 use super::ReservationError;
@@ -59,7 +61,7 @@ impl Board {
             return GossipVerdict::Reject;
         };
         let sale = order.sale;
-        let key = (order.sale.seller, order.sale.salt);
+        let key = (sale.seller, sale.salt);
         let known = self.heard.lock().get(&key).map(|old| (old.order.sale.valid_until, old.funded_at));
         if !(now..=now + MAX_SALE_LIFE_SECONDS).contains(&sale.valid_until)
             || known.is_some_and(|(valid_until, _)| valid_until >= sale.valid_until)
@@ -102,7 +104,8 @@ impl Board {
         let mut fitting: Vec<_> =
             fitting.filter_map(|(lot, _)| hours_of(&lot).ok().map(|hours| (lot, hours))).collect();
         fitting.sort_by_key(|(lot, hours)| hours.cost(wish.units, lot.price));
-        let (mut misses, mut blocked) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
+        let mut misses = BTreeMap::<&str, usize>::new();
+        let mut blocked = BTreeSet::new();
         for (lot, hours) in fitting {
             if !parties(&lot).iter().any(|party| blocked.contains(party)) {
                 let Some(party) = self.blocked_party(&lot).await? else { return Ok((lot, hours)) };
@@ -138,11 +141,10 @@ impl Board {
         let own = self.core.account.maker();
         // No account can rent from itself.
         let is_wanted = |lot: &Lot| lot.series.provider != own && wanted(lot);
-        let (mut offered, mut known) = (Vec::new(), BTreeMap::<u32, Series>::new());
-        for unsold in chain.reservations().reservations_of(chain.deployment().reservations()?).await? {
-            let source = unsold.id;
-            let units = unsold.units;
-            let series = unsold.series;
+        let mut offered = Vec::new();
+        let mut known = BTreeMap::new();
+        let unsold = chain.reservations().reservations_of(chain.deployment().reservations()?).await?;
+        for Holding { id: source, units, series } in unsold {
             known.insert(series.number, series.clone());
             let price = series.terms.price;
             let lot = series.rest_of(source, now).map(|hours| Lot {

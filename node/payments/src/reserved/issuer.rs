@@ -99,9 +99,8 @@ impl Issuer {
         refuse(&traits)?;
         let bond = token.base_units((token.coins(price) * u128::from(bond_bps)).div_ceil(10_000));
         // On the minute, so that people can type the times that they are shown.
-        let node = self.core.node;
         let start = new.start.max(now) / 60 * 60;
-        Ok(SeriesTerms { node, start, length, units, return_bps, price, bond, unit, traits })
+        Ok(SeriesTerms { node: self.core.node, start, length, units, return_bps, price, bond, unit, traits })
     }
 
     /// Sets the capacity aside, locks the bond out of the wallet, and puts the series on sale. Returns its number.
@@ -245,8 +244,10 @@ impl Issuer {
 
     /// Says on chain that the capacity is ready, if it is. Where that is too late, refunds the holder, whose node may be off.
     async fn answer(&self, redemption: &Redemption, series: &Series) -> Result<(), EngineError> {
-        let (core, Redemption { bid, id, .. }, now) = (&self.core, *redemption, self.core.now());
-        let is_starting = core.store.get::<Promise>(bid.as_slice())?.is_some_and(|it| it.holds_capacity());
+        let Redemption { bid, id, .. } = *redemption;
+        let now = self.core.now();
+        let is_starting =
+            self.core.store.get::<Promise>(bid.as_slice())?.is_some_and(|it| it.holds_capacity());
         if is_starting && now < redemption.made_at + ANSWER_STARTING_AFTER {
             return Ok(());
         }
@@ -255,7 +256,7 @@ impl Issuer {
         let owes_nothing = !fits_lease(redemption.made_at, series.terms.time_of(id.until));
         if now > redemption.deadline() {
             if !owes_nothing && self.wallet.refund(bid).await? {
-                losses::report_refund(core, bid, id)?;
+                losses::report_refund(&self.core, bid, id)?;
             }
         } else if is_starting || owes_nothing || self.provider.set_aside.can_serve(&size).await? {
             self.wallet.send(ReservationCall::Answer { bid }).await?;
@@ -267,7 +268,8 @@ impl Issuer {
 
     /// Raises an incident while there is still time to answer, or if the refund cannot be sent after that.
     fn warn_unserved(&self, redemption: &Redemption, remedy: String) -> Result<(), EngineError> {
-        let (Redemption { bid, id, made_at, .. }, now) = (*redemption, self.core.now());
+        let Redemption { bid, id, made_at, .. } = *redemption;
+        let now = self.core.now();
         if now > redemption.deadline() {
             let what = format!("the reservation {id} was not honoured, and its refund cannot be sent yet");
             let remedy = "keep the node running while a series lasts; its log has the reason".to_owned();

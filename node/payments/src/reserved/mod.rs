@@ -58,7 +58,7 @@ impl Reserved {
         self.holder.redeemer.clone()
     }
 
-    /// Looks after redemptions, sales and series until `stop`.
+    /// Reconciles redemptions, sales and series until `stop`.
     pub async fn run(self: Arc<Self>, buyer: Arc<Buyer>, stop: CancellationToken) {
         let issuing = async {
             if let Some(issuer) = &self.issuer {

@@ -147,11 +147,10 @@ impl Redeemer {
         let Some(id) = purchase.policy.reservation.filter(|_| holdings::is_to_redeem(purchase, uses)) else {
             return Ok(());
         };
-        let units = purchase.spec.units;
         let bid = Box::new(purchase.bid.order.clone());
         holdings::choose(&self.core, id.series)?;
         refunds::expect(&self.core, purchase.id, id)?;
-        self.wallet.send(ReservationCall::Redeem { id, units, bid }).await
+        self.wallet.send(ReservationCall::Redeem { id, units: purchase.spec.units, bid }).await
     }
 
     /// Hands the provider's offer for this bid to the buyer, or says why there is none.
@@ -179,10 +178,10 @@ impl Redeemer {
         })
     }
 
-    fn note(&self, purchase: &Purchase, trouble: String) -> Result<(), EngineError> {
+    fn note(&self, purchase: &Purchase, last_error: String) -> Result<(), EngineError> {
         self.core.store.update::<Purchase>(purchase.id.as_slice(), |now| {
             if holdings::is_seeking(now) {
-                now.trouble = Some(trouble);
+                now.trouble = Some(last_error);
             }
         })?;
         Ok(())

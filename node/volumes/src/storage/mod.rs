@@ -165,13 +165,9 @@ impl StorageHost {
     /// GiB that no lease and no accept holds.
     async fn free_gib(&self) -> Result<u32, AdapterError> {
         let mut held: BTreeMap<_, _> = self.all().iter().map(|it| (it.lease, it.gib())).collect();
-        let promises = self.core.store.all::<Promise>().map_err(unusable)?;
-        held.extend(
-            promises
-                .iter()
-                .filter(|it| it.is_storage() && it.holds_capacity())
-                .map(|it| (it.id, it.spec.units)),
-        );
+        let is_held = |it: &Promise| it.is_storage() && it.holds_capacity();
+        let promises = self.core.store.all_where(is_held).map_err(unusable)?;
+        held.extend(promises.iter().map(|it| (it.id, it.spec.units)));
         Ok(held.into_values().fold(self.capacity_gib().await?, u32::saturating_sub))
     }
 }

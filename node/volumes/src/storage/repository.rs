@@ -147,7 +147,8 @@ impl Leased {
             return Err(AdapterError::retryable("the storage is paused", "try again later"));
         }
         let (session, open) = Session::new(objects, rights, allowance).map_err(unusable)?;
-        let ((client, server), served) = (duplex(BUFFER_BYTES), Arc::clone(&session));
+        let (client, server) = duplex(BUFFER_BYTES);
+        let served = Arc::clone(&session);
         tokio::spawn(async move {
             serve_stream(served, server).await;
             drop(open);

@@ -38,6 +38,7 @@ use self::{
     market::{Poll, copies, recovery::Recovery},
     reconciler::VolumeReconciler,
     records::Records,
+    repository::Repository,
     worker::Worker,
 };
 pub use self::{
@@ -158,7 +159,7 @@ impl Volumes {
             }
             target => volume.target = target,
         }
-        let mut repository = self.worker.repository(&volume)?;
+        let mut repository = Repository::of(&self.worker.buyer, &volume)?;
         // With a key its owner expects backups, so a mistyped target must not become an empty volume.
         if !volume.key.is_empty() && !repository.inspect().await?.1 {
             return Err(VolumeError::NothingToAdopt { place: repository.place }.into());
@@ -274,7 +275,7 @@ impl Volumes {
                 return Err(VolumeError::LastCopy { name: name.to_owned() }.into());
             }
         } else if !keeps_backups && !status.volume.key.is_empty() {
-            let destroyed = self.worker.repository(&status.volume)?.destroy().await;
+            let destroyed = Repository::of(&self.worker.buyer, &status.volume)?.destroy().await;
             destroyed.map_err(|error| VolumeError::NotDeleted { error: Box::new(error) })?;
         }
         self.worker.renter().release_all(&status.volume)?;

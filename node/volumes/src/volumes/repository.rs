@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use alloy_primitives::{B64, B256};
 use sublet_backup::{BackupError, Kind, Link, Location, Object, Objects, Restic, S3Location, Task};
 use sublet_base::home::Home;
+use sublet_buyer::Buyer;
 use sublet_core::Core;
 use sublet_store::{TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeTarget};
 
@@ -52,16 +53,15 @@ pub(super) fn newest_link(catalog: &VolumeCatalog) -> Link {
 
 impl Repository {
     /// The target is not contacted yet.
-    pub(super) fn of(restic: &Arc<dyn Restic>, home: &Home, volume: &Volume) -> Result<Self, VolumeError> {
-        let (location, place) = locate(home, volume);
-        let key = volume.key.clone();
-        let catalog = volume.catalog.clone();
+    pub(super) fn of(buyer: &Buyer, volume: &Volume) -> Result<Self, VolumeError> {
+        let restic = &buyer.core().restic;
+        let (location, place) = locate(buyer.home(), volume);
         Ok(Self {
             restic: Arc::clone(restic),
             objects: restic.open(&location.ok_or(BackupError::BadLocation)?)?,
             place,
-            key,
-            catalog,
+            key: volume.key.clone(),
+            catalog: volume.catalog.clone(),
             min_serial: 0,
         })
     }

@@ -7,6 +7,7 @@ use sublet_store::{StoragePlan, Volume, VolumeTarget};
 use super::{
     error::VolumeError,
     market::{copies, renter},
+    repository::Repository,
     worker::Worker,
 };
 
@@ -31,14 +32,14 @@ pub(super) async fn change(
     can_back_up: bool,
 ) -> Result<(), VolumeError> {
     if let VolumeTarget::Market(plan) = target {
-        if let Ok(repository) = worker.repository(&volume) {
+        if let Ok(repository) = Repository::of(&worker.buyer, &volume) {
             volume.storage.used = repository.size().await.unwrap_or(0);
         }
         check_plan(&worker.buyer, &volume, plan)?;
     } else if volume.is_on_market()
         && copies::of(&worker.records.0, &volume)?.iter().any(|it| it.record.serial > 0 && !it.has_failed())
     {
-        worker.repository(&Volume { target: target.clone(), ..volume.clone() })?.claim().await?;
+        Repository::of(&worker.buyer, &Volume { target: target.clone(), ..volume.clone() })?.claim().await?;
     } else {
         return switch(worker, volume, target, can_back_up).await;
     }
@@ -62,7 +63,7 @@ async fn switch(
     target: VolumeTarget,
     can_back_up: bool,
 ) -> Result<(), VolumeError> {
-    let mut repository = worker.repository(&Volume { target: target.clone(), ..volume.clone() })?;
+    let mut repository = Repository::of(&worker.buyer, &Volume { target: target.clone(), ..volume.clone() })?;
     let there = repository.inspect().await?.0.unwrap_or_default();
     let has_newest = there.serial > volume.catalog.serial
         || volume.catalog.backups.last().is_none_or(|newest| there.backups.contains(newest));
@@ -85,7 +86,7 @@ async fn switch(
         volume.check_requests += u32::from(volume.check_problem.is_some());
     })?;
     // For a home that is restored from before this change. The old target may be gone, which that home then reports.
-    if let Ok(mut old) = worker.repository(&volume)
+    if let Ok(mut old) = Repository::of(&worker.buyer, &volume)
         && old.place != repository.place
         && old.refresh().await.is_ok()
     {

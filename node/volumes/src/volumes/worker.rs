@@ -60,10 +60,6 @@ impl Worker {
         }
     }
 
-    pub(super) fn repository(&self, volume: &Volume) -> Result<Repository, VolumeError> {
-        Repository::of(&self.buyer.core().restic, self.buyer.home(), volume)
-    }
-
     pub(super) fn renter(&self) -> Renter<'_> {
         Renter { buyer: &self.buyer, records: &self.records }
     }
@@ -82,7 +78,7 @@ impl Worker {
         if let Some(poll) = poll.filter(|_| volume.is_on_market()) {
             return Box::pin(self.upkeep().open(poll, volume, may_restart)).await;
         }
-        let mut repository = self.repository(volume)?;
+        let mut repository = Repository::of(&self.buyer, volume)?;
         if volume.key.is_empty() {
             repository.adopt_or_create(self.buyer.home()).await?;
         }
@@ -134,7 +130,9 @@ impl Worker {
             problem,
             (began.elapsed().min(MAX_COUNTED) + pause).as_secs(),
         )?;
-        if let (Some(VolumeError::Agent(AgentError::Missing)), Some(lease)) = (&error, lease) {
+        if let Some(VolumeError::Agent(AgentError::Missing)) = &error
+            && let Some(lease) = lease
+        {
             self.records.abandon(name, lease)?;
         }
         // Such a check has found nothing about the backups, and none expires until one passes.
@@ -231,18 +229,15 @@ impl Worker {
         let made = async {
             let (done, sent) = transfer.run(order, &repository.objects).await?;
             failpoint::reach(&["volume.backup.sent"]);
-            let seconds = began.elapsed().as_secs() + 1;
-            let lease = holder.lease;
-            let path = holder.path.clone();
             let backup = VolumeBackup {
                 snapshot: B256::ZERO,
                 mark,
                 at,
-                seconds,
+                seconds: began.elapsed().as_secs() + 1,
                 bytes: done.bytes,
                 sent,
-                lease,
-                path,
+                lease: holder.lease,
+                path: holder.path.clone(),
             };
             repository.acknowledge(backup, volume).await?;
             if work != Work::Backup {

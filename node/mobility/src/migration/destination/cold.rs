@@ -67,9 +67,11 @@ impl Destination<'_> {
 
     async fn until_packed(&self, expected: &Expected) -> Result<Packed, Fault> {
         let (_, digest) = expected.head.image.rsplit_once('@').unwrap_or_default();
-        let image = digest.to_owned();
-        let disk_gib = expected.head.disk_gib;
-        let request = MoveRequest::Pack { order: self.order, image, disk_gib };
+        let request = MoveRequest::Pack {
+            order: self.order,
+            image: digest.to_owned(),
+            disk_gib: expected.head.disk_gib,
+        };
         loop {
             match self.ask(&request).await?.0 {
                 MoveAnswer::Packed(packed) => return Ok(packed),

@@ -33,10 +33,10 @@ impl Destination<'_> {
             }
             no => return Err(refused(&no)),
         };
-        let doors = live.stand_by(&self.wanted, &who).await?;
+        let streams = live.stand_by(&self.wanted, &who).await?;
         stop_unless_begun(self.machines, self.order.to).await?;
         failpoint::reach(&["provider.arrive.ready"]);
-        let memory = self.take_in(doors, live, who.bytes).await?;
+        let memory = self.take_in(streams, live, who.bytes).await?;
         let come = Instant::now();
         failpoint::reach(&["provider.arrive.here"]);
         let release = self.released(memory).await?;
@@ -50,8 +50,8 @@ impl Destination<'_> {
     }
 
     /// Carries disk and memory, until there is a machine that stands still. Gives the hash of its memory's stream.
-    async fn take_in(&self, doors: Doors, live: &dyn LiveMover, all: u64) -> Result<B256, Fault> {
-        let Doors { mut disk, mut memory } = doors;
+    async fn take_in(&self, streams: Doors, live: &dyn LiveMover, all: u64) -> Result<B256, Fault> {
+        let Doors { mut disk, mut memory } = streams;
         let line = self.progress.line(self.order.to);
         line.note(MoveProgress::of(0, all));
         let mut theirs = self.open(MoveRequest::Disk { order: self.order }).await?;

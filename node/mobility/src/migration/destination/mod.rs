@@ -61,7 +61,7 @@ fn cut(error: io::Error) -> Fault {
     Fault::Now(MigrationError::CutOff(error).into())
 }
 
-/// Takes in a buyer's word that the machine of another lease goes on in one here.
+/// Records a buyer's order that the machine of another lease goes on in one here.
 pub(super) fn note_order(
     core: &Core,
     node: B256,
@@ -93,7 +93,7 @@ pub(super) fn note_order(
 pub(super) async fn fetch(machines: &Machines, progress: &Board, id: B256) -> Result<(), EngineError> {
     let core = machines.core();
     let Some(promise) = core.store.get::<Promise>(id.as_slice())? else { return Ok(()) };
-    // A pass may have looked before the last attempt ended.
+    // A pass may have read the store before the last attempt ended.
     let Some(arrival) = promise.arrival.clone().filter(|_| promise.awaits_machine()) else {
         return Ok(());
     };
@@ -195,9 +195,9 @@ impl Destination<'_> {
             no => return Err(refused(&no)),
         };
         let said = release.left.digest(&self.core.chain.domain(), &self.order, sha256);
-        let giver = self.core.chain.lease(self.order.from).await?.provider;
+        let source = self.core.chain.lease(self.order.from).await?.provider;
         let is_good = match release.signature.recover(said) {
-            Ok(signer) => self.core.chain.signs_for(giver, signer).await?,
+            Ok(signer) => self.core.chain.signs_for(source, signer).await?,
             Err(_) => false,
         };
         if is_good { Ok(release) } else { Err(Fault::Ever("its other provider signs wrongly".to_owned())) }

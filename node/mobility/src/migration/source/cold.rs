@@ -9,7 +9,7 @@ use ring::digest::{SHA256, digest};
 use sublet_adapter::{InstanceState, Parcel, backend::Migration};
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_core::{
-    EngineError,
+    Core, EngineError,
     moves::{is_signed, never, not_now, write_message},
 };
 use sublet_market::{
@@ -65,7 +65,7 @@ pub(crate) fn while_leaving(
 
 /// What the chain says of a machine that was let go, by the lease that it was to go on in.
 #[derive(Debug, PartialEq, Eq)]
-enum There {
+enum Outcome {
     Begun,
     /// It has not begun, and never will.
     Never,
@@ -79,23 +79,25 @@ pub(crate) fn has_begun(state: LeaseState, reason: Option<EndReason>) -> bool {
     state == LeaseState::Active || (state == LeaseState::Ended && !is_void)
 }
 
-fn look_there(state: LeaseState, reason: Option<EndReason>, start_by: u64, now: u64) -> There {
+fn outcome_of(state: LeaseState, reason: Option<EndReason>, start_by: u64, now: u64) -> Outcome {
     if has_begun(state, reason) {
-        return There::Begun;
+        return Outcome::Begun;
     }
     // Before its time is up, only the destination can end it, and removes the machine first.
     let is_given_up = state == LeaseState::Ended && now <= start_by;
-    if is_given_up || now > start_by.saturating_add(GRACE) { There::Never } else { There::Open }
+    if is_given_up || now > start_by.saturating_add(GRACE) { Outcome::Never } else { Outcome::Open }
+}
+
+/// Whether the buyer of `promise` has signed `order`, and that leads from this node to `node`.
+pub(crate) fn is_ordered_out(core: &Core, node: B256, order: &MoveOrder, promise: &Promise) -> bool {
+    order.taker == node && order.giver == core.node && is_signed(order, promise.bid.order.node)
 }
 
 impl Source<'_> {
     /// The promise of a machine that is to leave, if its buyer has said so to this node and to `node`.
     pub(crate) fn leaving(&self, node: B256, order: &MoveOrder) -> Result<Promise, MoveAnswer> {
         let promise = self.core.store.find::<Promise>(order.from.as_slice()).map_err(|e| not_now(&e))?;
-        let is_meant = |promise: &Promise| {
-            order.taker == node && order.giver == self.core.node && is_signed(order, promise.bid.order.node)
-        };
-        let promise = promise.filter(is_meant);
+        let promise = promise.filter(|promise| is_ordered_out(self.core, node, order, promise));
         let promise =
             promise.ok_or_else(|| never("the buyer of a machine here has signed no such migration"))?;
         match promise.phase {
@@ -264,8 +266,8 @@ impl Source<'_> {
     }
 
     /// Sends what is left of a packed machine. Whoever loses it on the way asks for the rest.
-    pub(crate) async fn send_machine(&self, order: &MoveOrder, parcel: Parcel, mut stream: TunnelStream) {
-        if let Err(error) = self.send_blocks(order, parcel, &mut stream).await {
+    pub(crate) async fn send_machine(&self, order: &MoveOrder, snapshot: Parcel, mut stream: TunnelStream) {
+        if let Err(error) = self.send_blocks(order, snapshot, &mut stream).await {
             tracing::debug!(lease = %order.from, %error, "a machine that leaves was cut off");
         }
     }
@@ -273,11 +275,11 @@ impl Source<'_> {
     async fn send_blocks(
         &self,
         order: &MoveOrder,
-        parcel: Parcel,
+        snapshot: Parcel,
         stream: &mut TunnelStream,
     ) -> io::Result<()> {
         write_message(stream, &MoveAnswer::Noted).await?;
-        let mut content = parcel.content.take(parcel.bytes);
+        let mut content = snapshot.content.take(snapshot.bytes);
         let mut block = Vec::new();
         let line = self.progress.line(order.from);
         loop {
@@ -383,10 +385,10 @@ impl Source<'_> {
         if departure.release.is_some() {
             // An endpoint that is behind must not make it run twice.
             let there = self.core.chain.confirmed_lease(departure.order.to).await?.view;
-            match look_there(there.state, there.reason, departure.start_by, now) {
-                There::Begun => return self.note_departure(id, |departure| departure.has_moved = true),
-                There::Open => return self.note_departure(id, |departure| departure.heard_at = now),
-                There::Never => {}
+            match outcome_of(there.state, there.reason, departure.start_by, now) {
+                Outcome::Begun => return self.note_departure(id, |departure| departure.has_moved = true),
+                Outcome::Open => return self.note_departure(id, |departure| departure.heard_at = now),
+                Outcome::Never => {}
             }
         }
         if departure.live && departure.release.is_none() {

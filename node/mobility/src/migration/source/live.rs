@@ -128,7 +128,8 @@ impl Source<'_> {
 
     /// Copies the memory of a machine that leaves once its disk is there, and sees to it that it goes on somewhere.
     pub(crate) async fn serve_memory(&self, node: B256, order: &MoveOrder, mut stream: TunnelStream) {
-        let (lease, Ok(live)) = (order.from, self.live()) else { return };
+        let lease = order.from;
+        let Ok(live) = self.live() else { return };
         let Some((open, left)) = self.begin(node, order, &mut stream).await else { return };
         let sent = async {
             live.copied(lease).await?;
@@ -138,10 +139,10 @@ impl Source<'_> {
             Ok::<_, EngineError>(live.send_memory(lease, Box::new(stream)).await?)
         };
         let late = || EngineError::from(MigrationError::LeftLate);
-        let told = self.progress.line(lease).follow(|| async { live.progress(lease).await.ok() });
+        let reporting = self.progress.line(lease).follow(|| async { live.progress(lease).await.ok() });
         let sent = tokio::select! {
             sent = timeout(left, sent) => sent.unwrap_or_else(|_| Err(late())),
-            never = told => match never {},
+            never = reporting => match never {},
         };
         match sent {
             Ok(sent) => {

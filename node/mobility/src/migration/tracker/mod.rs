@@ -109,16 +109,16 @@ impl<'a> Tracker<'a> {
         });
     }
 
-    /// The word of this node that the machine of one lease is in another.
+    /// This node's signed statement that the machine of one lease is in another.
     pub(crate) fn signed_order(
         &self,
         from: B256,
         to: B256,
-        giver: B256,
-        taker: B256,
+        source: B256,
+        destination: B256,
     ) -> Result<MoveOrder, EngineError> {
-        let signature = node_key::sign(self.buyer.home(), &MoveOrder::signed(from, to, giver, taker))?;
-        Ok(MoveOrder { from, to, giver, taker, signature })
+        let signature = node_key::sign(self.buyer.home(), &MoveOrder::signed(from, to, source, destination))?;
+        Ok(MoveOrder { from, to, giver: source, taker: destination, signature })
     }
 
     async fn order_move(&self, id: B256, old: B256) -> Result<(), EngineError> {
@@ -128,12 +128,11 @@ impl<'a> Tracker<'a> {
             node.ok_or_else(|| EngineError::from(LeaseError::ProviderUnknown { id: lease }))
         };
         let order = self.signed_order(old, id, node_of(old)?, node_of(id)?)?;
-        let taker = order.taker;
         let request = match self.buyer.purchases.get(id)?.live_move {
             Some(false) => MoveRequest::Order(order),
             live => MoveRequest::OrderLive { order, or_cold: live.is_none() },
         };
-        match ask(self.core, taker, id, &request).await?.0 {
+        match ask(self.core, order.taker, id, &request).await?.0 {
             MoveAnswer::Noted => self.buyer.purchases.update(id, |purchase| purchase.move_ordered = true),
             no => Err(MigrationError::DestinationSays { no: no.to_string() }.into()),
         }

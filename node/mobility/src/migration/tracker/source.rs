@@ -52,7 +52,7 @@ impl Tracker<'_> {
             timeout(ANSWER_LIMIT, inquire(self.core, node, id, &question)),
             timeout(ANSWER_LIMIT, self.buyer.ports.publish(id, PortAction::List))
         );
-        if state.is_ok_and(|word| word.has_left()) && self.recall(id)? {
+        if state.is_ok_and(|report| report.has_left()) && self.recall(id)? {
             return Err(MigrationError::BeingRestored.into());
         }
         if let Ok(Ok((Reply::Image(pinned), _))) = build

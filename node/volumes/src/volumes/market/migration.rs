@@ -32,7 +32,7 @@ pub(super) async fn to_market(
     if !poll.mirror.replicas().iter().any(Replica::is_sound) {
         return Ok(true);
     }
-    let mut old = Repository::of(&buyer.core().restic, buyer.home(), volume)?;
+    let mut old = Repository::of(buyer, volume)?;
     let is_readable = old.refresh().await;
     let serial = poll.newest_serial(volume.catalog.id);
     // A restored home may not know that the backups have moved.
@@ -73,7 +73,7 @@ pub(super) async fn from_market(
     if !poll.is_whole(&volume.catalog) {
         return Err(VolumeError::CopiesLost);
     }
-    let mut new = Repository::of(&buyer.core().restic, buyer.home(), &Volume { target, ..volume })?;
+    let mut new = Repository::of(buyer, &Volume { target, ..volume })?;
     new.claim().await?;
     if new.objects.get(Object::Config, None).await?.is_some_and(|config| config != *state.config) {
         return Err(VolumeError::ForeignRepository { place: new.place });

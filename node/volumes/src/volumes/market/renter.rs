@@ -135,7 +135,7 @@ impl Renter<'_> {
                 let why = if has_run_out { "its funds ran out" } else { "its lease has ended" };
                 self.report(&volume, copy.lease, why)?;
             }
-            // Otherwise the next bid would expire in the same way, and nobody would be told.
+            // Otherwise the next bid would expire in the same way, and nobody would be notified.
             let declines = purchase.iter().filter(|_| lease.is_none()).flat_map(|it| &it.declines);
             let failure = lease.iter().filter(|_| !has_run_out).map(|it| (it.view.provider, Fault::Failed));
             let faults = declines.map(|it| (it.provider, Fault::Declined)).chain(failure);

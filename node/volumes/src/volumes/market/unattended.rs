@@ -29,7 +29,8 @@ pub(super) struct Unattended<'a> {
 fn continuation<'a>(catalog: &VolumeCatalog, lines: &'a str, secret: &str) -> Vec<Receipt<'a>> {
     let newest = newest_link(catalog);
     let listed = catalog.backups.iter().map(|it| Link { mark: it.mark, snapshot: it.snapshot });
-    let (roots, mut chain): (Vec<_>, Vec<Receipt<'_>>) = (listed.chain([newest]).collect(), Vec::new());
+    let roots: Vec<_> = listed.chain([newest]).collect();
+    let mut chain: Vec<Receipt<'_>> = Vec::new();
     for receipt in lines.lines().map_while(Receipt::parse) {
         if roots.iter().any(|root| receipt.follows(*root, secret)) {
             chain = vec![receipt];
@@ -141,13 +142,11 @@ impl Unattended<'_> {
             return Ok(());
         };
         let machine = core.store.get::<Purchase>(holder.lease.as_slice())?.filter(|it| it.ending.is_none());
-        let (Some(access), Ok((_, provider)), false) = (
-            machine.and_then(|it| it.access),
-            self.buyer.purchases.running(holder.lease),
-            replicas.is_empty(),
-        ) else {
+        let Some(access) = machine.and_then(|it| it.access) else { return Ok(()) };
+        let Ok((_, provider)) = self.buyer.purchases.running(holder.lease) else { return Ok(()) };
+        if replicas.is_empty() {
             return Ok(());
-        };
+        }
         self.install(volume, holder, &access.user, &replicas).await?;
         for replica in replicas {
             let Ok((_, guest)) = self.buyer.purchases.running(replica.id) else { continue };

@@ -25,7 +25,7 @@ fn departure() -> Departure {
 fn a_machine_that_leaves_while_it_runs_is_left_alone_until_it_stands_still_and_nobody_takes_it() {
     let live = Departure { live: true, ..departure() };
     let (running, paused) = (Some(&InstanceState::Running), Some(&InstanceState::Stopped));
-    assert_eq!(while_leaving(&live, running, false, 510), Step::Wait, "its taker makes ready");
+    assert_eq!(while_leaving(&live, running, false, 510), Step::Wait, "its destination makes ready");
     assert_eq!(while_leaving(&live, running, false, 561), Step::TakeBack);
     assert_eq!(while_leaving(&live, paused, true, 900), Step::Wait);
     let heard = Departure { heard_at: 999, ..live.clone() };
@@ -35,7 +35,7 @@ fn a_machine_that_leaves_while_it_runs_is_left_alone_until_it_stands_still_and_n
 }
 
 #[test]
-fn a_machine_that_leaves_stands_still_until_its_taker_is_lost_or_the_chain_says_that_it_never_began() {
+fn a_machine_that_leaves_stands_still_until_its_destination_is_lost_or_the_chain_says_that_it_never_began() {
     let running = Some(&InstanceState::Running);
     assert_eq!(while_leaving(&departure(), running, false, 510), Step::SwitchOff);
     assert_eq!(while_leaving(&departure(), Some(&InstanceState::Stopped), false, 510), Step::Pack);
@@ -47,13 +47,13 @@ fn a_machine_that_leaves_stands_still_until_its_taker_is_lost_or_the_chain_says_
     assert_eq!(
         while_leaving(&asked_for, Some(&InstanceState::Stopped), false, 1_000),
         Step::TakeBack,
-        "however often its taker asks"
+        "however often its destination asks"
     );
     let broken = Departure { fault: Some("no space".into()), ..departure() };
     assert_eq!(
         while_leaving(&broken, Some(&InstanceState::Stopped), false, 560),
         Step::Wait,
-        "until its taker knows"
+        "until its destination knows"
     );
     assert_eq!(while_leaving(&Departure { heard_at: 0, ..broken }, None, false, 560), Step::TakeBack);
     let mut signature = [1; 65];
@@ -69,15 +69,15 @@ fn a_machine_that_leaves_stands_still_until_its_taker_is_lost_or_the_chain_says_
 
 #[test]
 fn a_machine_that_was_let_go_comes_back_only_when_it_can_run_nowhere_else() {
-    let look = |state, reason, now| look_there(state, reason, 1_000, now);
-    assert_eq!(look(LeaseState::Opened, None, 1_060), There::Open, "silence is no proof");
-    assert_eq!(look(LeaseState::Opened, None, 1_061), There::Never);
+    let outcome = |state, reason, now| outcome_of(state, reason, 1_000, now);
+    assert_eq!(outcome(LeaseState::Opened, None, 1_060), Outcome::Open, "silence is no proof");
+    assert_eq!(outcome(LeaseState::Opened, None, 1_061), Outcome::Never);
     let aborted = Some(EndReason::Aborted);
-    assert_eq!(look(LeaseState::Ended, aborted, 1_000), There::Never, "its taker has given up");
-    assert_eq!(look(LeaseState::Ended, aborted, 1_001), There::Open, "its buyer may have ended it");
-    assert_eq!(look(LeaseState::Ended, aborted, 1_061), There::Never);
+    assert_eq!(outcome(LeaseState::Ended, aborted, 1_000), Outcome::Never, "its destination has given up");
+    assert_eq!(outcome(LeaseState::Ended, aborted, 1_001), Outcome::Open, "its buyer may have ended it");
+    assert_eq!(outcome(LeaseState::Ended, aborted, 1_061), Outcome::Never);
     for reason in [EndReason::Closed, EndReason::Rejected, EndReason::Finished, EndReason::ProviderClosed] {
-        assert_eq!(look(LeaseState::Ended, Some(reason), u64::MAX), There::Begun, "{reason:?}");
+        assert_eq!(outcome(LeaseState::Ended, Some(reason), u64::MAX), Outcome::Begun, "{reason:?}");
     }
-    assert_eq!(look(LeaseState::Active, None, u64::MAX), There::Begun);
+    assert_eq!(outcome(LeaseState::Active, None, u64::MAX), Outcome::Begun);
 }
