@@ -5,7 +5,10 @@ pub(crate) use sublet_buyer::{
     units,
 };
 pub(crate) use sublet_chain::{Grant, bond_to_buyer};
-pub(crate) use sublet_core::transfer;
+pub(crate) use sublet_core::{
+    ledger::cost::{price, promise_of},
+    transfer,
+};
 pub(crate) use sublet_daemon::{
     conditions::condition,
     text::{choices, delivered, describe, is_storage, time},

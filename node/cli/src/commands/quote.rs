@@ -20,7 +20,7 @@ use super::{
 use crate::{
     context::Context,
     errors::{Refused, refuse},
-    formats::{choices, delivered, units},
+    formats::{choices, delivered, price, units},
     output::{daily, note, short},
     signals::Signals,
     values::describe,
@@ -76,7 +76,7 @@ pub(super) async fn check(
 
 /// What so many seconds cost, roughly.
 pub(super) fn cost(rate: u64, seconds: u32) -> String {
-    let cost = u128::from(rate) * u128::from(seconds);
+    let cost = price(rate, seconds.into());
     format_about(cost) + &dollars::beside(cost)
 }
 

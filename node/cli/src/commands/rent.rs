@@ -37,6 +37,7 @@ use crate::{
     context::Context,
     errors::{Refused, refuse},
     explicit::Explicit,
+    formats::promise_of,
     output::note,
     values::{self, UnitArgs, describe},
 };
@@ -223,7 +224,7 @@ impl Rent {
 
     /// All that somebody should know before saying yes.
     fn describe(&self, request: &QuoteRequest, quote: &QuoteInfo, notice: u32, funds: &Funds) -> String {
-        let promise = SlaTerms::of(&quote.traits).ok().flatten();
+        let promise = promise_of(&quote.traits);
         let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
         let length = format_duration(u64::from(self.duration));
         format!(

@@ -10,7 +10,7 @@ use sublet_chain::{LeaseView, is_market_v1};
 use sublet_core::{EngineError, error::LeaseError};
 use sublet_market::{
     LeaseState,
-    lease::{self, Action, Lease, Params, Party},
+    lease::{self, Action, Params, Party},
 };
 use sublet_store::Ending;
 
@@ -49,8 +49,7 @@ pub fn cost(
     now: u64,
     params: &Params,
 ) -> Result<EndCost, EngineError> {
-    let over = || EngineError::from(LeaseError::NothingToEnd);
-    let lease = view.lease().ok_or_else(over)?;
+    let lease = view.lease().ok_or(LeaseError::NothingToEnd)?;
     let is_opened = matches!(lease.state, lease::State::Opened { .. });
     let (call, action, party) = match (role, ending) {
         (Role::Buyer, _) if is_opened => {
@@ -68,22 +67,11 @@ pub fn cost(
         (Role::Provider, Ending::Close) if is_opened => ("abort", Action::Abort, Party::Provider),
         (Role::Provider, Ending::Close) => ("providerClose", Action::ProviderClose, Party::Provider),
     };
-    moved(&lease, call, action, party, now, params)
-}
-
-fn moved(
-    lease: &Lease,
-    call: &str,
-    action: Action,
-    party: Party,
-    now: u64,
-    params: &Params,
-) -> Result<EndCost, EngineError> {
     let (_, mut flows) = lease.apply(action, party, now, params).map_err(EngineError::input)?;
     let paid = flows.to_provider.saturating_add(flows.to_payout_bucket).saturating_add(flows.fee);
     if party == Party::Provider && is_market_v1(params) {
         // That Market burns nothing here: the buyer gets the whole bond, and the pay that is on hold.
-        flows.bond_burned = u128::from(lease.rate).saturating_mul(lease.bond_seconds.into());
+        flows.bond_burned = lease.bond();
         flows.to_buyer = flows.to_buyer.saturating_add(std::mem::take(&mut flows.burned));
     }
     Ok(EndCost {

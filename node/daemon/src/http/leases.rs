@@ -16,7 +16,7 @@ use sublet_api::{
     },
 };
 use sublet_buyer::{Ended, fund::ending_in};
-use sublet_core::{EngineError, error::LeaseError};
+use sublet_core::{EngineError, error::LeaseError, ledger::cost::price};
 use sublet_engine::Services;
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, bounds, shard::regions_of, sla::Uptime,
@@ -314,7 +314,7 @@ fn info_of(
     lease: ChainLease,
     Trade { purchase, promise, is_reclaiming, .. }: &Trade,
 ) -> LeaseInfo {
-    let (role, meter) = (role_in(records.maker, &lease), Meter::read(&lease, records.now));
+    let metered_seconds = metered_seconds(&lease, records.now);
     let view = &lease.view;
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
     let warning = match purchase {
@@ -349,18 +349,18 @@ fn info_of(
         udp_ports,
         labels,
         region,
-        role,
+        role: role_in(records.maker, &lease),
         granted: None,
         state: view.state,
         buyer: view.buyer,
         provider: view.provider,
         rate: view.rate,
-        started_at: meter.started_at,
+        started_at: lease.started_at().unwrap_or(0),
         paid_until: u64::from(view.paid_until),
         funded_until: u64::from(view.funded_until),
-        metered_seconds: meter.seconds,
-        metered: Amount(u128::from(view.rate) * u128::from(meter.seconds)),
-        bond: Amount(u128::from(view.rate) * u128::from(view.bond_seconds)),
+        metered_seconds,
+        metered: Amount(price(view.rate, metered_seconds)),
+        bond: Amount(price(view.rate, view.bond_seconds.into())),
         ended: end_of(&lease),
         provider_phase: promise.as_ref().map(|p| p.phase),
         instance: promise.as_ref().and_then(|p| p.instance.clone()),
@@ -437,17 +437,9 @@ fn end_wanted(lease: &ChainLease, purchase: &Purchase) -> Option<String> {
 }
 
 /// Billed time of a lease: from activation to now, the end of the funds, or the end of the lease.
-struct Meter {
-    started_at: u64,
-    seconds: u64,
-}
-
-impl Meter {
-    fn read(lease: &ChainLease, now: u64) -> Self {
-        let Some(started_at) = lease.started_at() else { return Self { started_at: 0, seconds: 0 } };
-        let until = lease.end.as_ref().map_or(now, |end| end.at).min(u64::from(lease.view.funded_until));
-        Self { started_at, seconds: until.saturating_sub(started_at) }
-    }
+fn metered_seconds(lease: &ChainLease, now: u64) -> u64 {
+    let until = lease.end.as_ref().map_or(now, |end| end.at).min(u64::from(lease.view.funded_until));
+    lease.started_at().map_or(0, |start| until.saturating_sub(start))
 }
 
 fn end_of(lease: &ChainLease) -> Option<LeaseEnded> {
@@ -457,7 +449,7 @@ fn end_of(lease: &ChainLease) -> Option<LeaseEnded> {
 /// An end whose event the endpoint had pruned. What it moved is unknown, so it shows no payment and no loss.
 fn ended_unseen(lease: &ChainLease) -> Option<LeaseEnded> {
     let (end, none) = (lease.end.as_ref()?, Amount(0));
-    let bond_to_provider = Amount(u128::from(lease.view.rate) * u128::from(lease.view.bond_seconds));
+    let bond_to_provider = Amount(price(lease.view.rate, lease.view.bond_seconds.into()));
     Some(LeaseEnded {
         reason: end.reason,
         at: end.at,

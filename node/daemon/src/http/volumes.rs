@@ -102,22 +102,8 @@ pub(super) async fn export(State(state): State<ApiState>, Path(name): Path<Strin
 }
 
 fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
-    let max_price = settings.max_price.map(|price| u64::try_from(price.0).unwrap_or(u64::MAX));
-    let VolumeSettings {
-        copies,
-        size_gib: gib,
-        prepay,
-        target,
-        login,
-        every,
-        keep_last,
-        keep_hourly,
-        keep_daily,
-        before,
-        after,
-        ..
-    } = settings;
-    let target = match (target.as_deref().and_then(|target| target.strip_prefix("s3:")), login) {
+    let target = settings.target;
+    let target = match (target.as_deref().and_then(|target| target.strip_prefix("s3:")), settings.login) {
         (Some(url), Some(BucketLogin { region, access_key, secret_key, .. })) => {
             Some(VolumeTarget::Bucket { url: url.to_owned(), region, access_key, secret_key: secret_key.0 })
         }
@@ -136,16 +122,16 @@ fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
     };
     Ok(VolumeChange {
         target,
-        copies,
-        gib,
-        max_price,
-        prepay,
-        every,
-        keep_last,
-        keep_hourly,
-        keep_daily,
-        before,
-        after,
+        copies: settings.copies,
+        gib: settings.size_gib,
+        max_price: settings.max_price.map(|price| u64::try_from(price.0).unwrap_or(u64::MAX)),
+        prepay: settings.prepay,
+        every: settings.every,
+        keep_last: settings.keep_last,
+        keep_hourly: settings.keep_hourly,
+        keep_daily: settings.keep_daily,
+        before: settings.before,
+        after: settings.after,
     })
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::{
     error::{ApiError, Reply},
-    leases::{Records, no_such_lease},
+    leases::{Records, unknown},
     routes::Routes,
     store,
 };
@@ -73,7 +73,7 @@ async fn list(State(memory): State<Memory>) -> Reply<Vec<FullLease>> {
 }
 
 async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Reply<FullLease> {
-    let lease = memory.records().one(id)?.ok_or_else(|| ApiError::not_found(no_such_lease(id)))?;
+    let lease = memory.records().one(id)?.ok_or_else(|| unknown(id))?;
     Ok(Json(memory.records().detailed(memory.marked(lease))?))
 }
 

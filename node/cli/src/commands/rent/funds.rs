@@ -6,7 +6,7 @@ use sublet_api::{
 };
 use sublet_market::Token;
 
-use crate::{commands::quote, context::Context};
+use crate::{commands::quote, context::Context, formats::price};
 
 /// Amounts are base units.
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl Funds {
         if wallet.operator.is_some() || quote::can_deposit(context, &wallet, 0).await.is_err() {
             wallet.wallet = Amount(0);
         }
-        let prepaid = u128::from(bid.terms.max_rate) * u128::from(bid.terms.duration);
+        let prepaid = price(bid.terms.max_rate, bid.terms.duration.into());
         Ok(Self::with_top_ups(&wallet, prepaid, missing, top_ups))
     }
 

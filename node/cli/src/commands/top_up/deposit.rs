@@ -8,6 +8,7 @@ use crate::{
     ask::confirm,
     commands::quote,
     context::Context,
+    formats::price,
     offline::Sender,
     output::{code, note},
     target::Target,
@@ -27,7 +28,7 @@ pub(super) async fn offer(
     let (wallet, missing) = match (target, Sender::missing_for_top_up(&refusal)) {
         (Target::Node(client), _) if code(&refusal) == "funds" => {
             let (lease, wallet) = (client.lease(id).await?, client.wallet().await?.base);
-            let missing = missing(&wallet, u128::from(lease.rate) * u128::from(seconds));
+            let missing = missing(&wallet, price(lease.rate, seconds.into()));
             // Another account's lease is paid from that account.
             (wallet, if lease.granted.is_none() { missing } else { 0 })
         }
