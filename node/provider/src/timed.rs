@@ -122,106 +122,60 @@ impl Backend for Timed {
     }
 }
 
-#[async_trait]
-impl Catalog for Timed {
-    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        within(CHANGE_LIMIT, "tell what it sells", self.0.capabilities().catalog()?.wares()).await
-    }
+/// Implements capabilities by calling the backend's own within a limit.
+macro_rules! timed {
+    ($($capability:ident from $of:ident {
+        $($method:ident($($name:ident: $type:ty),*) -> $output:ty, $limit:ident, $what:literal;)+
+    })+) => {$(
+        #[async_trait]
+        impl $capability for Timed {$(
+            async fn $method(&self, $($name: $type),*) -> Result<$output, AdapterError> {
+                within($limit, $what, self.0.capabilities().$of()?.$method($($name),*)).await
+            }
+        )+}
+    )+};
 }
 
-#[async_trait]
-impl ImageRevisions for Timed {
-    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
-        within(
-            READ_LIMIT,
-            "describe an image",
-            self.0.capabilities().image_revisions()?.image_revision(image),
-        )
-        .await
+timed! {
+    Catalog from catalog {
+        wares() -> Vec<Ware>, CHANGE_LIMIT, "tell what it sells";
     }
-}
-
-#[async_trait]
-impl PreBoot for Timed {
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        within(CHANGE_LIMIT, "prepare the machine", self.0.capabilities().pre_boot()?.prepare(order)).await
+    ImageRevisions from image_revisions {
+        image_revision(image: &str) -> String, READ_LIMIT, "describe an image";
     }
-}
-
-#[async_trait]
-impl Watchdog for Timed {
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        within(
-            READ_LIMIT,
-            "take the time at which a machine stops",
-            self.0.capabilities().watchdog()?.stop_after(lease, left),
-        )
-        .await
+    PreBoot from pre_boot {
+        prepare(order: &LeaseOrder) -> (), CHANGE_LIMIT, "prepare the machine";
     }
-}
-
-#[async_trait]
-impl Interruptions for Timed {
-    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
-        within(
-            READ_LIMIT,
-            "tell which machines it takes away",
-            self.0.capabilities().interruptions()?.leaving(),
-        )
-        .await
+    Watchdog from watchdog {
+        stop_after(lease: B256, left: Duration) -> (), READ_LIMIT, "take the time at which a machine stops";
     }
-}
-
-#[async_trait]
-impl Udp for Timed {
-    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        within(READ_LIMIT, "connect to a machine", self.0.capabilities().udp()?.connect_udp(lease, port))
-            .await
+    Interruptions from interruptions {
+        leaving() -> Vec<(B256, String)>, READ_LIMIT, "tell which machines it takes away";
     }
-}
-
-#[async_trait]
-impl SerialConsole for Timed {
-    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        within(READ_LIMIT, "open a console", self.0.capabilities().console()?.console(lease)).await
+    Udp from udp {
+        connect_udp(lease: B256, port: u16) -> Connection, READ_LIMIT, "connect to a machine";
     }
-}
-
-#[async_trait]
-impl PortChanges for Timed {
-    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
-        within(
-            READ_LIMIT,
-            "change a machine's ports",
-            self.0.capabilities().port_changes()?.change_ports(lease, change),
-        )
-        .await
+    SerialConsole from console {
+        console(lease: B256) -> Connection, READ_LIMIT, "open a console";
     }
-}
-
-#[async_trait]
-impl Isolation for Timed {
-    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
-        within(
-            READ_LIMIT,
-            "change a machine's network",
-            self.0.capabilities().isolation()?.isolate(lease, isolated),
-        )
-        .await
+    PortChanges from port_changes {
+        change_ports(lease: B256, change: &PortChange) -> (), READ_LIMIT, "change a machine's ports";
     }
-}
-
-#[async_trait]
-impl Meter for Timed {
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        within(READ_LIMIT, "read a machine's counters", self.0.capabilities().meter()?.usage(lease)).await
+    Isolation from isolation {
+        isolate(lease: B256, isolated: bool) -> (), READ_LIMIT, "change a machine's network";
     }
-}
-
-#[async_trait]
-impl BulkMeter for Timed {
-    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        within(READ_LIMIT, "read all counters", self.0.capabilities().bulk_meter()?.usages()).await
+    Meter from meter {
+        usage(lease: B256) -> Usage, READ_LIMIT, "read a machine's counters";
+    }
+    BulkMeter from bulk_meter {
+        usages() -> Vec<(B256, Usage)>, READ_LIMIT, "read all counters";
+    }
+    KeptDisks from kept_disks {
+        retire(lease: B256) -> (), CHANGE_LIMIT, "remove the machine";
+        kept() -> Vec<KeptDisk>, READ_LIMIT, "list the disks that it keeps";
+    }
+    FreeSpace from free_space {
+        is_out_of_space() -> bool, READ_LIMIT, "look for space";
     }
 }
 
@@ -269,24 +223,6 @@ impl SnapshotTransfer for Timed {
     async fn import(&self, lease: B256, parcel: Parcel) -> Result<(), AdapterError> {
         // Ends with its content, which ends with the stream that it comes by.
         self.0.capabilities().snapshot_transfer()?.import(lease, parcel).await
-    }
-}
-
-#[async_trait]
-impl KeptDisks for Timed {
-    async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        within(CHANGE_LIMIT, "remove the machine", self.0.capabilities().kept_disks()?.retire(lease)).await
-    }
-
-    async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        within(READ_LIMIT, "list the disks that it keeps", self.0.capabilities().kept_disks()?.kept()).await
-    }
-}
-
-#[async_trait]
-impl FreeSpace for Timed {
-    async fn is_out_of_space(&self) -> Result<bool, AdapterError> {
-        within(READ_LIMIT, "look for space", self.0.capabilities().free_space()?.is_out_of_space()).await
     }
 }
 
