@@ -16,7 +16,7 @@ pub use self::{
     inline::{Container, Contents, Project},
     ports::{Mapping, MappingError, Ports, spans},
     reference::{DOCKER_HUB, Reference},
-    workload::{Workload, default_image, machine, template},
+    workload::{Workload, default_image, group, machine, template},
 };
 use crate::{
     DocumentError,
@@ -32,6 +32,10 @@ pub const DOCKER_GPU: &str = "docker-gpu";
 pub const INGRESS: &str = "ingress=http";
 /// Where the machine unpacks the bundle.
 pub const ON_MACHINE: &str = "/var/lib/sublet/bundle";
+/// The bundle's start script. The machine's agent knows this name too.
+pub const START_FILE: &str = "start";
+/// The model in the bundle of a Compose project.
+pub const COMPOSE_FILE: &str = "compose.json";
 /// Where the machine has the volumes. The volumes' agent knows this folder too.
 pub const VOLUMES_FOLDER: &str = "/mnt/volumes";
 /// The problem of a workload whose registry has refused a pull because of its rate limit.
@@ -205,6 +209,40 @@ pub fn mount_of(name: &str) -> (String, String) {
     (name.to_owned(), format!("{VOLUMES_FOLDER}/{name}"))
 }
 
+/// What a workload's machine starts.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum Start<'a> {
+    /// A single container.
+    Container {
+        /// A name that has passed [`check_name`].
+        name: &'a str,
+        /// The arguments of `docker create`, quoted for a shell.
+        arguments: &'a str,
+        /// If not, its client starts it.
+        is_detached: bool,
+    },
+    /// The project in [`COMPOSE_FILE`].
+    Compose {
+        /// Further options of `up`, quoted for a shell.
+        options: &'a str,
+    },
+}
+
+impl Start<'_> {
+    /// The text of [`START_FILE`]. It prepares the machine, waits for the volumes and starts the containers.
+    #[must_use]
+    pub fn script(self, demands: &Demands, ports: &Ports, mounts: &Mounts) -> String {
+        let start = match self {
+            Self::Container { name, arguments, is_detached } => {
+                container_script(name, arguments, mounts, is_detached)
+            }
+            Self::Compose { options } => compose_script(mounts, options),
+        };
+        demands.set_up(ports) + &start
+    }
+}
+
 fn wait_for(mounts: &Mounts) -> String {
     if mounts.is_empty() { String::new() } else { volume::wait_line(mounts) }
 }
@@ -228,13 +266,14 @@ pub fn container_script(name: &str, arguments: &str, mounts: &Mounts, is_detache
 pub fn compose_command(arguments: &str) -> String {
     // Left to itself, Compose 2.26 writes escape sequences into pipes.
     let ansi = "--ansi $([ -t 1 ] && echo auto || echo never)";
-    format!("docker compose {ansi} --file {ON_MACHINE}/compose.json {arguments}")
+    format!("docker compose {ansi} --file {ON_MACHINE}/{COMPOSE_FILE} {arguments}")
 }
 
 /// The `start` of a Compose project's bundle. `options` of `up` are quoted for a shell. After a reboot it only starts what is there.
 #[must_use]
 pub fn compose_script(mounts: &Mounts, options: &str) -> String {
-    let (wait, up) = (wait_for(mounts), compose_command("--progress=plain up --detach"));
+    let wait = wait_for(mounts);
+    let up = compose_command("--progress=plain up --detach");
     format!(
         "{wait}[ ! -e started ] || exec {up} --pull missing\n{up} --build --remove-orphans {options}\ntouch started\n"
     )

@@ -78,8 +78,7 @@ impl Demands {
     }
 
     /// The lines of a start script that prepare the machine. They run again at each boot.
-    #[must_use]
-    pub fn set_up(&self, ports: &Ports) -> String {
+    pub(super) fn set_up(&self, ports: &Ports) -> String {
         let is_open = |port: &u16| ports.open.tcp.contains(port) || ports.open.udp.contains(port);
         let wants_resolver_port = self.has_host_network || RESOLVER_PORTS.iter().any(is_open);
         let mut script = String::from(if wants_resolver_port { RELEASE_RESOLVER_PORTS } else { "" });

@@ -38,7 +38,7 @@ impl Workload {
     #[must_use]
     pub fn new(name: &str, machine: Machine, restart: Restart) -> Self {
         let template = template(name, machine.clone(), restart);
-        Self::of_parts(group(machine, restart), template, Extras::default())
+        Self::of_parts(docker_group(machine, restart), template, Extras::default())
     }
 
     /// The workload of a stored deployment, for an update. `None` if the deployment has no group [`DOCKER`].
@@ -103,28 +103,34 @@ pub fn template(name: &str, machine: Machine, restart: Restart) -> Template {
     Template {
         name: name.to_owned(),
         description: String::new(),
-        groups: [(DOCKER.to_owned(), group(machine, restart))].into(),
+        groups: [(DOCKER.to_owned(), docker_group(machine, restart))].into(),
         budget: Budget::default(),
         apart: Vec::new(),
         outputs: BTreeMap::new(),
     }
 }
 
-fn group(machine: Machine, restart: Restart) -> Group {
+fn docker_group(machine: Machine, restart: Restart) -> Group {
+    Group { restart, migrates: true, ..group(machine) }
+}
+
+/// A group of one machine, without policies. Its price is still to be set.
+#[must_use]
+pub fn group(machine: Machine) -> Group {
     Group {
         machine,
         instances: Instances { min: 1, max: 1, start: 1 },
         max_rate: 1,
         lease_seconds: DEFAULT_PREPAID_SECONDS,
         min_points: 0,
-        restart,
+        restart: Restart::Always,
         after: BTreeSet::new(),
         spread: None,
         prefer: Prefer::Cheapest,
         scaling: None,
         at_once: 1,
         saving_percent: None,
-        migrates: true,
+        migrates: false,
     }
 }
 

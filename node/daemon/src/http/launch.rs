@@ -14,7 +14,7 @@ use sublet_api::{
 use sublet_base::{home::Home, ssh::shell_words};
 use sublet_infra::{
     Budget, Restart,
-    container::{self, Container, Contents, Demands, Project, Workload},
+    container::{self, COMPOSE_FILE, Container, Contents, Demands, Project, START_FILE, Start, Workload},
 };
 use sublet_market::route::check_domain;
 use sublet_store::Deployment;
@@ -61,9 +61,9 @@ fn draft(body: &WorkloadLaunch) -> Result<(WorkloadRequest, LaunchInfo, Files), 
     for domain in &body.domains {
         check_domain(&domain.name).map_err(ApiError::invalid)?;
         if !contents.ports.open.tcp.contains(&domain.port) {
-            let (name, port) = (&domain.name, domain.port);
             return Err(ApiError::invalid(format!(
-                "{name} is for port {port}, which is not published: publish it"
+                "{} is for port {}, which is not published: publish it",
+                domain.name, domain.port
             )));
         }
         contents.ports.http.insert(domain.port);
@@ -94,16 +94,17 @@ fn contents(body: &WorkloadLaunch) -> Result<(WorkloadKind, Contents, Files), Ap
             };
             let (arguments, contents) = wanted.arguments().map_err(ApiError::invalid)?;
             let start =
-                container::container_script(&body.name, &shell_words(&arguments), &contents.volumes, true);
-            let start = Demands::default().set_up(&contents.ports) + &start;
-            Ok((WorkloadKind::Container, contents, vec![("start", start)]))
+                Start::Container { name: &body.name, arguments: &shell_words(&arguments), is_detached: true };
+            let script = start.script(&Demands::default(), &contents.ports, &contents.volumes);
+            Ok((WorkloadKind::Container, contents, vec![(START_FILE, script)]))
         }
         (None, Some(text)) => {
             let Project { model, contents } =
                 Project::read(text, &body.name, &body.variables).map_err(ApiError::invalid)?;
-            let start = demands(&model, body)?.set_up(&contents.ports)
-                + &container::compose_script(&contents.volumes, "");
-            Ok((WorkloadKind::Compose, contents, vec![("start", start), ("compose.json", model.to_string())]))
+            let demands = demands(&model, body)?;
+            let script = Start::Compose { options: "" }.script(&demands, &contents.ports, &contents.volumes);
+            let files = vec![(START_FILE, script), (COMPOSE_FILE, model.to_string())];
+            Ok((WorkloadKind::Compose, contents, files))
         }
         _ => Err(ApiError::invalid("give either container or compose")),
     }
@@ -113,11 +114,11 @@ fn contents(body: &WorkloadLaunch) -> Result<(WorkloadKind, Contents, Files), Ap
 fn demands(model: &serde_json::Value, body: &WorkloadLaunch) -> Result<Demands, ApiError> {
     let demands =
         Demands::of(model, container::platform(body.machine.traits.iter())).map_err(ApiError::invalid)?;
-    let (Demands { vcpus, gpus, .. }, unit) = (&demands, body.machine.unit);
+    let Demands { vcpus, gpus, .. } = demands;
     if let Some(absent) = demands.absent.first() {
         return Err(ApiError::invalid(absent));
     }
-    if *vcpus > unit.vcpus || *gpus > unit.gpus {
+    if vcpus > body.machine.unit.vcpus || gpus > body.machine.unit.gpus {
         return Err(ApiError::invalid(format!(
             "the services need {vcpus} vCPUs and {gpus} GPUs: choose a machine that has them"
         )));

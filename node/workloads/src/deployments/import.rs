@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_core::EngineError;
 use sublet_infra::{
-    Budget, Extras, Group, Instances, Prefer, Restart, Template, Text,
+    Budget, Extras, Group, Template, Text, container,
     model::{MAX_NAME_BYTES, MOST_GROUPS, Machine},
 };
 use sublet_market::{Traits, manifest::image_trait};
@@ -87,23 +87,9 @@ impl Deployments {
     }
 }
 
-/// A group of one machine, without policies.
+/// The default group, rented on these terms.
 pub(crate) fn plain_group(machine: Machine, max_rate: u64, lease_seconds: u32, min_points: u64) -> Group {
-    Group {
-        machine,
-        instances: Instances { min: 1, max: 1, start: 1 },
-        max_rate,
-        lease_seconds,
-        min_points,
-        restart: Restart::Always,
-        after: BTreeSet::new(),
-        spread: None,
-        prefer: Prefer::Cheapest,
-        scaling: None,
-        at_once: 1,
-        saving_percent: None,
-        migrates: false,
-    }
+    Group { max_rate, lease_seconds, min_points, ..container::group(machine) }
 }
 
 /// A document without machines.

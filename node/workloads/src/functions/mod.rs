@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_buyer::Buyer;
 use sublet_core::{Core, EngineError, PASS_INTERVAL, random};
-use sublet_infra::{Budget, Instances, Reading};
+use sublet_infra::{Budget, Extras, Instances, Template};
 use sublet_market::{TradeTerms, amount::format_at_least};
 use sublet_network::addresses::Addresses;
 use sublet_runtime::Runner;
@@ -37,7 +37,7 @@ use super::deployments::{Deployments, MachineState, Status, terms_of};
 use crate::containers::bundles::Bundles;
 
 /// How long an order waits for the gateway to hear of it.
-const TOLD_WITHIN: Duration = Duration::from_secs(5);
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a function's last step has seen.
 #[derive(Debug, Clone, Default)]
@@ -163,9 +163,9 @@ impl Functions {
     ///
     /// # Errors
     /// A setting is out of range, or its name or domain is in use.
-    pub fn check(&self, new: &NewFunction) -> Result<Reading, EngineError> {
+    pub fn check(&self, new: &NewFunction) -> Result<(Template, Extras), EngineError> {
         self.core.chain.deployment().require_current()?;
-        let reading = new.deployment()?;
+        let deployment = new.deployment()?;
         let name = new.name.clone();
         self.check_budget(&new.bid.terms, new.budget)?;
         match self.core.store.get::<Deployment>(name.as_bytes())? {
@@ -179,7 +179,7 @@ impl Functions {
             workload: Some(name),
             ..PublicAddress::default()
         })?;
-        Ok(reading)
+        Ok(deployment)
     }
 
     fn check_budget(&self, terms: &TradeTerms, budget: Budget) -> Result<(), FunctionError> {
@@ -196,7 +196,7 @@ impl Functions {
     /// As [`Functions::check`]; or the bundle is missing, or the gateway refuses.
     pub async fn deploy(&self, new: NewFunction) -> Result<FunctionStatus, EngineError> {
         let changing = self.changing.lock().await;
-        let reading = self.check(&new)?;
+        let (template, extras) = self.check(&new)?;
         let revision = B256::from(random::<32>()?);
         if let Some(file) = new.bundle.clone() {
             let bundles = self.bundles.clone();
@@ -206,7 +206,7 @@ impl Functions {
                 .map_err(EngineError::input)??;
         }
         let address = Box::pin(self.addresses.set(new.route(), Some(new.via), Some(new.name.clone()))).await;
-        let stored = address.and_then(|_| self.store(&new, revision, reading));
+        let stored = address.and_then(|_| self.store(&new, revision, template, extras));
         self.delete_unused_bundles()?;
         drop(changing);
         stored?;
@@ -248,7 +248,7 @@ impl Functions {
         self.changed.send_replace(());
         let mut observed = self.observed.subscribe();
         let _ = timeout(
-            TOLD_WITHIN,
+            ANNOUNCE_TIMEOUT,
             observed.wait_for(|all| all.get(name).is_some_and(|it| it.revision == revision && !it.is_stuck)),
         )
         .await;
@@ -256,7 +256,13 @@ impl Functions {
     }
 
     /// The record comes first, so that no crash leaves machines without their function.
-    fn store(&self, new: &NewFunction, revision: B256, reading: Reading) -> Result<(), EngineError> {
+    fn store(
+        &self,
+        new: &NewFunction,
+        revision: B256,
+        template: Template,
+        extras: Extras,
+    ) -> Result<(), EngineError> {
         let store = &self.core.store;
         let _writing = self.writing.lock();
         let function = Function {
@@ -273,7 +279,7 @@ impl Functions {
         if store.update(new.name.as_bytes(), revise)?.is_none() {
             store.put(&function)?;
         }
-        let applied = self.deployments.apply_pool(reading.template, reading.extras);
+        let applied = self.deployments.apply_pool(template, extras);
         before.iter().filter(|_| applied.is_err()).try_for_each(|before| store.put(before))?;
         applied
     }

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand, ValueEnum as _};
 use serde_json::Value;
 use sublet_api::workloads::{WorkloadInfo, WorkloadKind};
 use sublet_base::ssh::shell_words;
-use sublet_infra::container::{compose_script, model};
+use sublet_infra::container::{START_FILE, Start, model};
 
 use super::{
     bundle::Bundle,
@@ -133,7 +133,8 @@ async fn down(
     deletes_volumes: bool,
     yes: bool,
 ) -> anyhow::Result<()> {
-    let (client, workload) = (context.client()?, find(context, files).await?);
+    let client = context.client()?;
+    let workload = find(context, files).await?;
     let own = if deletes_volumes { volumes::owned(&files.resolve()?.0) } else { Vec::new() };
     let mut deleted = client.volumes().await?;
     deleted.retain(|volume| own.contains(&volume.name));
@@ -149,7 +150,8 @@ async fn down(
 
 async fn find(context: &Context, files: &ComposeFiles) -> anyhow::Result<WorkloadInfo> {
     let project = files.name().context("name the project with -p, or use `sublet container`")?;
-    let (name, all) = (workload_name(&project), context.client()?.workloads().await?);
+    let name = workload_name(&project);
+    let all = context.client()?.workloads().await?;
     let found = all.into_iter().find(|one| one.name == name && one.kind == WorkloadKind::Compose);
     Ok(found
         .ok_or_else(|| Refused(format!("the project {project} is not up: run `sublet compose up -d`")))?)
@@ -183,9 +185,9 @@ impl Up {
         let variables = files.variables(&project.secret_variables())?;
         let mut contents = project.pack(&variables, &mut needs, &mut bundle)?;
         contents.pulls_always = self.pull.as_deref() == Some("always");
-        let script = needs.demands.set_up(&needs.ports)
-            + &compose_script(&needs.volumes, &shell_words(&self.options()));
-        bundle.add_bytes("start", script.as_bytes(), 0o600)?;
+        let options = &shell_words(&self.options());
+        let script = Start::Compose { options }.script(&needs.demands, &needs.ports, &needs.volumes);
+        bundle.add_bytes(START_FILE, script.as_bytes(), 0o600)?;
         let Self { market, replace_machine, detach, wait, .. } = self;
         let launch = Launch {
             name: name.clone(),

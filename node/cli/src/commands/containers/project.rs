@@ -69,7 +69,7 @@ impl Contents {
             let is_pulled = !provided.sent.contains(&image);
             service["pull_policy"] = if is_always && is_pulled { "always" } else { "missing" }.into();
         }
-        bundle.add_bytes("compose.json", model.to_string().as_bytes(), 0o600)
+        bundle.add_bytes(container::COMPOSE_FILE, model.to_string().as_bytes(), 0o600)
     }
 }
 
@@ -135,8 +135,10 @@ impl Project {
         needs: &mut Needs,
         bundle: &mut Bundle,
     ) -> anyhow::Result<Contents> {
-        let (mut used, mut built) = (BTreeSet::new(), BTreeSet::new());
-        let (project, mut overview) = (self.name().to_owned(), Overview::of(&self.0, bundle));
+        let mut used = BTreeSet::new();
+        let mut built = BTreeSet::new();
+        let project = self.name().to_owned();
+        let mut overview = Overview::of(&self.0, bundle);
         for (name, service) in entries(&mut self.0, "services") {
             // The model has only the services of active profiles.
             service.as_object_mut().map(|service| service.remove("profiles"));

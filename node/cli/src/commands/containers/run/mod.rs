@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use sublet_api::workloads::WorkloadKind;
 use sublet_base::{home, ssh::shell_words};
 use sublet_infra::container::{
-    Mapping, container_script,
+    Mapping, START_FILE, Start,
     model::{list, long_port, mapping},
     mount_of, restart_policy,
 };
@@ -133,9 +133,10 @@ impl Run {
         };
         let mut bundle = Bundle::new(&context.home, Path::new("."))?;
         let (arguments, needs, contents) = self.container(&name, &mut bundle)?;
-        let script = needs.demands.set_up(&needs.ports)
-            + &container_script(&name, &shell_words(&arguments), &needs.volumes, self.detach);
-        bundle.add_bytes("start", script.as_bytes(), 0o600)?;
+        let start =
+            Start::Container { name: &name, arguments: &shell_words(&arguments), is_detached: self.detach };
+        let script = start.script(&needs.demands, &needs.ports, &needs.volumes);
+        bundle.add_bytes(START_FILE, script.as_bytes(), 0o600)?;
         let launch = Launch {
             name: name.clone(),
             kind: if self.detach { WorkloadKind::Container } else { WorkloadKind::AttachedContainer },
@@ -157,7 +158,8 @@ impl Run {
         let flags = self.docker.passed()?;
         let mounts = self.volume.iter().map(|given| Mount::of_volume(given));
         let mounts = mounts.chain(self.mount.iter().map(|given| Mount::of_mount(given)));
-        let (mounts, mut targets) = (mounts.collect::<Result<Vec<_>, _>>()?, BTreeSet::new());
+        let mounts = mounts.collect::<Result<Vec<_>, _>>()?;
+        let mut targets = BTreeSet::new();
         for Mount { target, .. } in &mounts {
             ensure!(
                 targets.insert(Path::new(target)),
