@@ -81,7 +81,8 @@ impl Container<'_> {
         }
         let (ports, assigned) = Ports::assign(&mappings)?;
         all.extend(mappings.iter().zip(assigned).map(|(one, port)| format!("--publish={}", one.flag(port))));
-        let (mut volumes, mut targets) = (Mounts::new(), BTreeSet::new());
+        let mut volumes = Mounts::new();
+        let mut targets = BTreeSet::new();
         for given in self.volumes {
             let wrong = || ContainerError::Mount(given.clone());
             let (name, rest) = given.split_once(':').ok_or_else(wrong)?;
@@ -233,7 +234,8 @@ impl Values<'_> {
     /// Replaces `$NAME`, `${NAME}`, `${NAME:-DEFAULT}` and `${NAME:?MESSAGE}`, the last two also without the colon.
     fn interpolate(&mut self, text: &str) -> Result<String, ContainerError> {
         let is_other = |c: char| !(c.is_ascii_alphanumeric() || c == '_');
-        let (mut done, mut rest) = (String::new(), text);
+        let mut done = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             done.push_str(before);
             let wrong =

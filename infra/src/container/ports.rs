@@ -163,7 +163,8 @@ impl Ports {
                 return Err(ContainerError::PortTaken { port, user });
             }
         }
-        let (mut ports, mut assigned) = (Self::default(), Vec::new());
+        let mut ports = Self::default();
+        let mut assigned = Vec::new();
         for one in mappings {
             let free = || {
                 (one.target..=u16::MAX).chain(1024..one.target).find(|port| taken.insert((*port, one.is_udp)))

@@ -149,7 +149,7 @@ impl Workloads {
     }
 }
 
-/// When to look again after a step, which is `None` if it has failed.
+/// When to poll again after a step, which is `None` if it has failed.
 fn next_step(phase: WorkloadPhase, step: Option<Step>, took: Duration) -> JobEnd {
     let pause = took * PAUSE_PER_STEP;
     match (phase, step) {

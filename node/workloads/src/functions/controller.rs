@@ -1,4 +1,4 @@
-//! The loop of one function: tell the gateway its replicas, hear its load, and resize the deployment.
+//! The loop of one function: report its replicas to the gateway, read its load, and resize the deployment.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 

@@ -19,7 +19,7 @@ use crate::{errors::Refused, output::note};
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Pulls {
     pub(super) any: bool,
-    /// Compressed, as far as the registries have told.
+    /// Compressed, as far as the registries have reported.
     pub(super) bytes: u64,
 }
 

@@ -155,7 +155,8 @@ impl Spec {
             "name the tasks' container image with --image, or a machine's image with --machine-image"
         );
         let name = self.name.clone().unwrap_or(format!("job-{}", hex::encode(&home::random()?[..3])));
-        let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
+        let tasks = self.sources.tasks(base)?;
+        let options = self.options(base)?;
         let images = Images::new(self.machine.offers.platform(), self.send_images);
         let shared = Shared::all(&context.home, base, &self.share)?;
         let bundle = files::bundle_of(&context.home, base, &shared)?;
