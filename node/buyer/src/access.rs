@@ -173,9 +173,6 @@ impl Buyer {
     }
 
     /// Why a machine whose address is known cannot be used yet, while that is to be expected.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn waits_for(&self, purchase: &Purchase) -> Result<Option<&'static str>, EngineError> {
         let has_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
         if (has_arrived || is_first_boot_with_set_up(purchase)) && self.machines.is_unseen(purchase.id) {

@@ -136,9 +136,6 @@ impl Endings {
     }
 
     /// Lets a lease end, or its bid be cancelled, by the engine's own steps: nobody waits for the chain.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn release(&self, id: B256) -> Result<(), EngineError> {
         if self.purchases.is_taken(id)? || self.cancel_bid(id).is_err() {
             self.note_ending(id, Some(Ending::Close))?;

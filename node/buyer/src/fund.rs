@@ -377,9 +377,6 @@ impl Funding {
     }
 
     /// Lets the engine spend so much more on top-ups of a lease, base units, once it is paid for less than `ahead` seconds.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn grant(&self, id: B256, amount: u128, ahead: u32) -> Result<(), EngineError> {
         // In one step: what may be spent is counted, whatever becomes of it.
         self.purchases.update(id, |purchase| {
@@ -392,9 +389,6 @@ impl Funding {
     }
 
     /// Takes back what [`Self::grant`] has allowed and the engine has not spent.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn revoke_grant(&self, id: B256) -> Result<(), EngineError> {
         self.purchases.update(id, |purchase| {
             let unspent = purchase.policy.top_up_budget.min(purchase.top_up_granted);

@@ -59,9 +59,6 @@ impl Purchases {
     }
 
     /// Whether a provider has accepted the bid, and its lease is not over.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn is_taken(&self, id: B256) -> Result<bool, EngineError> {
         let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
         Ok(purchase.is_some_and(|purchase| {

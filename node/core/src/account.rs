@@ -89,9 +89,6 @@ impl Account {
     }
 
     /// Whether the key has anything to pay gas with, or needs nothing.
-    ///
-    /// # Errors
-    /// The chain does not answer.
     pub async fn has_gas(&self) -> Result<bool, ChainError> {
         Ok(self.chain.gas().balance().await? > 0 || self.chain.gas().is_free().await?)
     }
@@ -121,9 +118,6 @@ impl Account {
     }
 
     /// What there is.
-    ///
-    /// # Errors
-    /// The chain does not answer.
     pub async fn holdings(&self) -> Result<Holdings, EngineError> {
         let maker = self.chain.balances(self.maker).await?;
         let Some(key) = self.operator() else {
@@ -238,9 +232,6 @@ impl Account {
     }
 
     /// Whether a key may act for the maker.
-    ///
-    /// # Errors
-    /// The chain does not answer.
     pub async fn is_operator(&self, key: Address) -> Result<bool, EngineError> {
         Ok(self.chain.is_operator(self.maker, key).await?)
     }
@@ -275,9 +266,6 @@ impl Account {
     }
 
     /// The terms of the voucher that this key holds, if the account is one. Its end may have come earlier since.
-    ///
-    /// # Errors
-    /// The chain does not answer.
     pub async fn voucher_terms(&self) -> Result<Option<&VoucherTerms>, ChainError> {
         if self.operator().is_none() {
             return Ok(None);
@@ -333,9 +321,6 @@ impl Account {
     }
 
     /// The voucher that this node spends, as it is now.
-    ///
-    /// # Errors
-    /// The chain does not answer.
     pub async fn held_voucher(&self) -> Result<Option<VoucherState>, ChainError> {
         match self.voucher_terms().await? {
             Some(_) => self.chain.payments().voucher(self.maker).await,

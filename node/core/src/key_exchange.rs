@@ -20,7 +20,7 @@ use tokio::{
 };
 
 /// How long a client may take.
-pub const DOOR_LIMIT: Duration = Duration::from_secs(15);
+pub const PROBE_LIMIT: Duration = Duration::from_secs(15);
 /// What a machine may answer: its greeting, what it can do, its keys. Bytes.
 const MAX_ANSWER: u64 = 8_192;
 /// The longest message of either side, bytes: openssh's lists have some 1,500.
@@ -51,9 +51,9 @@ const ABILITIES: [&str; 10] = [
 ];
 
 /// The probe proxy: leads to a machine's ssh server, as far as the end of its key exchange.
-pub fn door(machine: Connection) -> Connection {
+pub fn probe_proxy(machine: Connection) -> Connection {
     let (proxied, inside) = duplex(4_096);
-    tokio::spawn(timeout(DOOR_LIMIT, async move {
+    tokio::spawn(timeout(PROBE_LIMIT, async move {
         let (mut asked, mut answered) = split(inside);
         let (answers, mut asks) = split(machine);
         let ask = async {
@@ -257,7 +257,7 @@ mod tests {
         for claimed in &keys {
             let claimed = claimed.public_key().as_ref();
             let (machine, server) = duplex(4_096);
-            let mut proxied = door(Box::new(machine));
+            let mut proxied = probe_proxy(Box::new(machine));
             let visit = async {
                 let found = exchange(&mut proxied).await;
                 // A request to log in would be the next.

@@ -31,7 +31,7 @@ pub(crate) fn check_event(core: &Core, logged: &LoggedEvent) -> Result<(), Store
 }
 
 /// Says so if a peer brings an offer that this node's identity has signed, and this node has not.
-pub fn look_at(core: &Core, message: &OrderMessage, digest: &B256, signer: Address) {
+pub fn check_order(core: &Core, message: &OrderMessage, digest: &B256, signer: Address) {
     let OrderMessage::Offer(signed) = message else { return };
     let offer = &signed.order;
     let us = (core.account.maker(), core.account.key(), core.node);

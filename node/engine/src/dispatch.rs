@@ -60,7 +60,7 @@ async fn take_in(
             Inbound::Order(order) => {
                 let InboundOrder { from, message, signer, digest, verdict } = *order;
                 let kind = Kind::of(&message);
-                twin::look_at(&core, &message, &digest, signer);
+                twin::check_order(&core, &message, &digest, signer);
                 // Where there is nothing to wait for, no flood of untrusted orders keeps an order out.
                 match admit::admit_at_once(&core, message, digest, signer) {
                     ControlFlow::Break(admitted) => tell(&core, kind, admitted, verdict),
@@ -357,7 +357,7 @@ fn tell(core: &Core, kind: Kind, admitted: Result<(), NotAdmitted>, verdict: one
 async fn take_batch(core: &Core, peer: B256, batch: SyncedOrders) {
     let SyncedOrders { orders, verdicts, .. } = batch;
     let judged = stream::iter(orders).map(|SyncedOrder { message, signer, digest }| async move {
-        twin::look_at(core, &message, &digest, signer);
+        twin::check_order(core, &message, &digest, signer);
         match admit::admit_checked(core, peer, message, digest, signer).await {
             Ok(()) => Verdict::Accept,
             Err(reason) => verdict_of(&reason),

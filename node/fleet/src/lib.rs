@@ -18,7 +18,11 @@ mod top_up;
 
 use alloy_primitives::B256;
 use sublet_buyer::{Buyer, NewBid};
-use sublet_core::{EngineError, ledger::{Allowance, price}, relay::min_top_up};
+use sublet_core::{
+    EngineError,
+    ledger::{Allowance, price},
+    relay::min_top_up,
+};
 use sublet_store::Purchase;
 
 pub use self::{

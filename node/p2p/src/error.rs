@@ -50,13 +50,6 @@ pub enum P2pError {
     },
 }
 
-impl P2pError {
-    /// Whether the same start may succeed later without a change of configuration.
-    pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::AddressInUse { .. } | Self::ListenTimeout(_))
-    }
-}
-
 /// The network task has ended, or is not keeping up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {

@@ -32,9 +32,6 @@ pub struct Obligations {
 
 impl Provider {
     /// The offers that their policies hold back, by series.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn pauses(&self) -> Result<HashMap<u64, Pause>, EngineError> {
         self.offers.policies().pauses()
     }
@@ -82,41 +79,26 @@ impl Provider {
     }
 
     /// Takes all interruptible leases back.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn reclaim_all(&self) -> Result<(), EngineError> {
         reclaim::all_where(&self.core, |_| true)
     }
 
     /// The interruptible leases whose machines run or are starting.
-    ///
-    /// # Errors
-    /// The store or the chain cannot be read.
     pub async fn interruptible(&self) -> Result<Vec<Interruptible>, EngineError> {
         reclaim::interruptible(&self.core).await
     }
 
     /// Whether this host is to be empty.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn is_draining(&self) -> Result<bool, EngineError> {
         is_draining(&self.core.store)
     }
 
     /// Sells nothing from now on, and asks the buyers to go; or sells again.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn set_draining(&self, draining: bool) -> Result<(), EngineError> {
         self.drain.set(draining, self.offers.recheck())
     }
 
     /// What this node has promised beside those leases.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn obligations(&self) -> Result<Obligations, EngineError> {
         let mut series = self.set_aside.owing();
         series.retain(|one| self.core.now() < one.series.terms.end());

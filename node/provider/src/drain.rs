@@ -89,9 +89,6 @@ impl Drain {
     }
 
     /// The leases whose machines are here still.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
         let mut remaining = Vec::new();
         for promise in self.core.store.all::<Promise>()?.iter().filter(|promise| promise.holds_capacity()) {

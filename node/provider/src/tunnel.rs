@@ -222,7 +222,7 @@ impl<'a> Gate<'a> {
             place.idle = UDP_IDLE_LIMIT;
         }
         if target == TunnelTarget::Probe {
-            place.idle = key_exchange::DOOR_LIMIT;
+            place.idle = key_exchange::PROBE_LIMIT;
         }
         let (connected, refusal) = match target {
             TunnelTarget::Port(port) => (adapter.connect(lease, port).await, TunnelRefusal::NoAnswer),
@@ -236,7 +236,7 @@ impl<'a> Gate<'a> {
             }
             TunnelTarget::Probe => {
                 let machine = adapter.connect(lease, SSH_PORT).await;
-                (machine.map(key_exchange::door), TunnelRefusal::NoAnswer)
+                (machine.map(key_exchange::probe_proxy), TunnelRefusal::NoAnswer)
             }
             TunnelTarget::Trial | TunnelTarget::Sealed => return Err(TunnelRefusal::Malformed),
             TunnelTarget::Snapshots => {

@@ -98,9 +98,6 @@ impl Funding {
     }
 
     /// The machines whose next top-up will fail unless money is deposited, by the balance that was read last.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn shortfalls(&self) -> Result<Vec<Shortfall>, EngineError> {
         let free = self.core.book.lock().maker(&self.core.account.maker()).map(|maker| maker.free);
         let Some(free) = free else { return Ok(Vec::new()) };

@@ -48,7 +48,7 @@ impl Agent {
     /// Calls a verb with a file as its input.
     pub async fn upload(self, guest: &Guest, words: &[&str], file: &Path) -> Result<(), EngineError> {
         let call = self.call(&[], words);
-        guest.upload_after(&reader_of(&call), call.as_bytes(), file).await
+        guest.upload(&reader_of(&call), call.as_bytes(), file).await
     }
 
     /// Calls a verb with a stream as its input and output. Otherwise it is as [`Guest::pipe`].

@@ -90,12 +90,8 @@ impl Guest {
         Ok(self.capture("sh", Some(forward), &mut script.as_bytes(), Duration::MAX).await?)
     }
 
-    /// Runs a command with a file as its input.
-    pub async fn upload(&self, command: &str, file: &Path) -> Result<(), EngineError> {
-        self.upload_after(command, &[], file).await
-    }
-
-    async fn upload_after(&self, command: &str, prefix: &[u8], file: &Path) -> Result<(), EngineError> {
+    /// Runs a command with `prefix` and then a file as its input.
+    async fn upload(&self, command: &str, prefix: &[u8], file: &Path) -> Result<(), EngineError> {
         let unreadable = |error| SshError::Unreadable { file: file.to_owned(), error };
         let input = tokio::fs::File::open(file).await.map_err(unreadable)?;
         let bytes = input.metadata().await.map_err(unreadable)?.len();

@@ -22,18 +22,12 @@ const BUDGET_KEY: &str = "budget";
 
 impl Ledger {
     /// The budget, if there is one, and what leases and bids cost today at the most.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn budget(&self) -> Result<(Option<Budget>, u128), EngineError> {
         let today = Budget { per_day: 0 }.spent_on(&self.spendings()?, self.chain.now());
         Ok((self.daily_limit()?, today))
     }
 
     /// Sets the budget for what is bid for and topped up from now on, or removes it.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn set_budget(&self, budget: Option<Budget>) -> Result<(), EngineError> {
         Ok(self.store.put_meta(BUDGET_KEY, &budget)?)
     }

@@ -98,9 +98,6 @@ impl Ledger {
     }
 
     /// What a token's leases have cost so far, and what none of them can still cost.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn spent_and_left(&self, token: &Allowance) -> Result<(u128, u128), EngineError> {
         self.token_balance(token, None)
     }

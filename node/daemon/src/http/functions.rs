@@ -54,9 +54,8 @@ pub(super) async fn deploy(
     let budget = Budget { total: budget.map(|it| it.0), per_day: daily_budget.map(|it| it.0) };
     let new = NewFunction { name, settings, bid: bids::new(machine)?, min, max, budget, via, domain, bundle };
     if dry_run {
-        state.functions.check(&new)?;
         let mut info = FunctionInfo::default();
-        info.name = new.name;
+        info.name = state.functions.check(&new)?.template.name;
         return Ok(Json(info));
     }
     to_its_end(
@@ -111,9 +110,8 @@ fn info(state: &ApiState, status: FunctionStatus) -> FunctionInfo {
         ready,
         is_stuck,
     } = status;
-    let mut info = FunctionInfo::default();
-    let template = &pool.deployment.template;
-    let settings = function.settings;
+    let (mut info, template, settings) =
+        (FunctionInfo::default(), &pool.deployment.template, function.settings);
     info.ready = ready;
     info.machines = pool.machines.len().try_into().unwrap_or(u32::MAX);
     info.state = match info.ready {

@@ -76,9 +76,6 @@ impl Addresses {
     }
 
     /// All addresses, by name.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn all(&self) -> Result<Vec<PublicAddress>, EngineError> {
         Ok(self.core.store.all()?)
     }
@@ -153,9 +150,6 @@ impl Addresses {
     }
 
     /// Has the addresses of a lease checked without a pause.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn refresh(&self, lease: B256) -> Result<(), EngineError> {
         for address in self.all()?.iter().filter(|address| address.route.lease == lease) {
             self.jobs.hurry(keccak256(&address.route.label));

@@ -15,9 +15,6 @@ const ANNOUNCED: &str = "maintenance_announced";
 
 impl Drain {
     /// Whether buyers get notices while this host is drained. A host that will not come back sends none.
-    ///
-    /// # Errors
-    /// The store cannot be written.
     pub fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
         Ok(self.core.store.put_meta(ANNOUNCED, &announced)?)
     }

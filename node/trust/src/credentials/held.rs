@@ -254,9 +254,6 @@ fn refused(refusal: Refusal) -> EngineError {
 }
 
 /// Whether the issuer of a credential has revoked it, by its list on the chain. What cannot be revoked was not.
-///
-/// # Errors
-/// The chain does not answer.
 pub async fn check_status(chain: &Chain, credential: &Credential) -> Result<Result<(), Refusal>, ChainError> {
     let Some(status) = &credential.status else { return Ok(Ok(())) };
     let deployment = chain.deployment();

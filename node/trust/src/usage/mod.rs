@@ -12,9 +12,6 @@ use sublet_market::{Domain, UsageRecord, usage::UsageChain};
 use sublet_store::{ChainLease, Store, StoreError, UsageLog};
 
 /// All usage records of a lease, with what a third party needs to check them; `None` for a lease that is not known here.
-///
-/// # Errors
-/// The store cannot be read.
 pub fn chain(store: &Store, domain: Domain, lease: B256) -> Result<Option<UsageChain>, StoreError> {
     let Some(ChainLease { view, .. }) = store.find(lease.as_slice())? else { return Ok(None) };
     let records = store.usage().of_lease(lease)?;

@@ -188,9 +188,6 @@ impl Workloads {
     }
 
     /// The workloads that have not ended, by name.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn all(&self) -> Result<Vec<Workload>, EngineError> {
         Ok(self.core.store.all()?)
     }
@@ -205,9 +202,6 @@ impl Workloads {
     }
 
     /// When a workload ends by itself, in chain time.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn ends_at(&self, name: &str) -> Result<Option<u64>, EngineError> {
         Ok(self.deployment(name)?.and_then(|deployment| Some(deployment.limit?.ends_at)))
     }

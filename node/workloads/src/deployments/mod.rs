@@ -129,9 +129,6 @@ impl Deployments {
     }
 
     /// What a document would change and cost. Nothing is done.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn plan(&self, template: Template, extras: Extras) -> Result<Plan, EngineError> {
         self.buyer.core().chain.deployment().require_current()?;
         self.check_no_pool(&template.name)?;

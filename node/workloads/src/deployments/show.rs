@@ -66,9 +66,6 @@ pub struct Status {
 
 impl Deployments {
     /// All deployments, by name.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn all(&self) -> Result<Vec<Status>, EngineError> {
         self.buyer.core().store.all()?.into_iter().map(|deployment| self.status(deployment)).collect()
     }

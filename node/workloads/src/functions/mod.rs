@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_buyer::Buyer;
 use sublet_core::{Core, EngineError, PASS_INTERVAL, random};
-use sublet_infra::{Budget, Extras, Instances, Template};
+use sublet_infra::{Budget, Instances, Reading};
 use sublet_market::{TradeTerms, amount::format_at_least};
 use sublet_network::addresses::Addresses;
 use sublet_runtime::Runner;
@@ -163,9 +163,9 @@ impl Functions {
     ///
     /// # Errors
     /// A setting is out of range, or its name or domain is in use.
-    pub fn check(&self, new: &NewFunction) -> Result<(Template, Extras), EngineError> {
+    pub fn check(&self, new: &NewFunction) -> Result<Reading, EngineError> {
         self.core.chain.deployment().require_current()?;
-        let deployment = new.deployment()?;
+        let reading = new.deployment()?;
         let name = new.name.clone();
         self.check_budget(&new.bid.terms, new.budget)?;
         match self.core.store.get::<Deployment>(name.as_bytes())? {
@@ -179,7 +179,7 @@ impl Functions {
             workload: Some(name),
             ..PublicAddress::default()
         })?;
-        Ok(deployment)
+        Ok(reading)
     }
 
     fn check_budget(&self, terms: &TradeTerms, budget: Budget) -> Result<(), FunctionError> {
@@ -196,7 +196,7 @@ impl Functions {
     /// As [`Functions::check`]; or the bundle is missing, or the gateway refuses.
     pub async fn deploy(&self, new: NewFunction) -> Result<FunctionStatus, EngineError> {
         let changing = self.changing.lock().await;
-        let (template, extras) = self.check(&new)?;
+        let reading = self.check(&new)?;
         let revision = B256::from(random::<32>()?);
         if let Some(file) = new.bundle.clone() {
             let bundles = self.bundles.clone();
@@ -206,7 +206,7 @@ impl Functions {
                 .map_err(EngineError::input)??;
         }
         let address = Box::pin(self.addresses.set(new.route(), Some(new.via), Some(new.name.clone()))).await;
-        let stored = address.and_then(|_| self.store(&new, revision, template, extras));
+        let stored = address.and_then(|_| self.store(&new, revision, reading));
         self.delete_unused_bundles()?;
         drop(changing);
         stored?;
@@ -256,13 +256,7 @@ impl Functions {
     }
 
     /// The record comes first, so that no crash leaves machines without their function.
-    fn store(
-        &self,
-        new: &NewFunction,
-        revision: B256,
-        template: Template,
-        extras: Extras,
-    ) -> Result<(), EngineError> {
+    fn store(&self, new: &NewFunction, revision: B256, reading: Reading) -> Result<(), EngineError> {
         let store = &self.core.store;
         let _writing = self.writing.lock();
         let function = Function {
@@ -279,7 +273,7 @@ impl Functions {
         if store.update(new.name.as_bytes(), revise)?.is_none() {
             store.put(&function)?;
         }
-        let applied = self.deployments.apply_pool(template, extras);
+        let applied = self.deployments.apply_pool(reading.template, reading.extras);
         before.iter().filter(|_| applied.is_err()).try_for_each(|before| store.put(before))?;
         applied
     }
@@ -299,9 +293,6 @@ impl Functions {
     }
 
     /// All functions, by name.
-    ///
-    /// # Errors
-    /// The store cannot be read.
     pub fn all(&self) -> Result<Vec<FunctionStatus>, EngineError> {
         let all = self.core.store.all::<Function>()?.into_iter().map(|it| self.one(&it.name));
         all.filter(|one| !one.as_ref().is_err_and(|error| error.kind() == sublet_core::error::Kind::NotFound))

@@ -241,7 +241,8 @@ impl Policy for Renter<'_> {
         let prepay = self.job.terms.duration;
         let room = self.paid(lease).map_or(0, |(until, latest)| latest.saturating_sub(until));
         let minimum = room.min(min_top_up(&lease.purchase).into()).max(MIN_TOP_UP);
-        let seconds = self.share.max(minimum).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
+        let seconds =
+            self.share.max(minimum).min(prepay.into()).min(self.seconds_at(&lease.cost, 0)).min(room);
         let wanted = u32::try_from(seconds).ok().filter(|_| seconds >= minimum);
         Ok(wanted.map(|wanted| TopUp { wanted, minimum: wanted, ahead: prepay / 2 }))
     }
