@@ -1,5 +1,8 @@
 //! Things that go wrong. A host has one fault at a time, and each fault ends but for one provider's departure.
 
+use alloy::sol_types::SolEvent as _;
+use sublet_contracts::Market::LeaseEnded;
+
 use crate::{
     clock::{self, sleep},
     dice,
@@ -10,6 +13,9 @@ use crate::{
     users::provider::Provider,
     world::World,
 };
+
+/// The nodes' default `chain.confirmations`. Some reorganisations are deeper.
+const CONFIRMATIONS: usize = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Fault {
@@ -205,7 +211,23 @@ async fn reorganise(world: &World) -> anyhow::Result<()> {
     };
     if world.until("a transaction", 120, has_transactions).await.is_ok() {
         history::note("chain", format!("FAULT {depth} blocks are replaced"));
+        note_reverted_ends(world, depth);
         chain.lock().reorganise(depth);
     }
     Ok(())
+}
+
+fn note_reverted_ends(world: &World, depth: u64) {
+    let chain = world.outside.chain.lock();
+    let confirmed = chain.blocks.range(chain.head() + 1 - depth..).rev().skip(CONFIRMATIONS);
+    for end in confirmed.flat_map(|(_, block)| &block.logs).flat_map(|log| LeaseEnded::decode_log(&log.inner))
+    {
+        if let Some(lease) = world.ledger().leases.get(&end.id) {
+            world
+                .model()
+                .accounts
+                .entry(lease.provider)
+                .and_modify(|it| it.ends_reverted_at.push(clock::now()));
+        }
+    }
 }

@@ -44,6 +44,8 @@ pub(crate) struct Account {
     pub(crate) head: u64,
     /// How often it had been started by then.
     pub(crate) starts: u64,
+    /// When reorganisations reverted an end of its leases that its node had taken as confirmed.
+    pub(crate) ends_reverted_at: Vec<u64>,
     /// For all confidential machines.
     pub(crate) holds_keys: bool,
     /// Its interruptions are announced until then.

@@ -78,6 +78,12 @@ pub(super) fn check_forfeit(world: &World, id: B256, lease: &Lease) {
     let (what, is_excused) = match lease.end {
         // The Market has no free way out for a destination whose machine does not come.
         Some((_, EndReason::Aborted)) if cannot_arrive(world, &model, lease, wishes) => return,
+        // Its provider has sold capacity that a reorganisation then gave back to another lease.
+        Some((_, EndReason::Aborted))
+            if provider.ends_reverted_at.iter().any(|at| at.abs_diff(lease.opened_at) <= SETTLEMENT) =>
+        {
+            return;
+        }
         Some((_, EndReason::Aborted)) => {
             ("aborted", at_fault_at.max(provider.maintenance_until) + SETTLEMENT >= lease.opened_at)
         }
