@@ -57,6 +57,8 @@ pub const MEMORY: ValueBounds =
     ValueBounds { what: "the memory of a unit", min: 1, max: u64::MAX, write: mebibytes };
 /// A price or top rate, base units a second.
 pub const RATE: ValueBounds = count("a rate in base units a second");
+/// A provider's minimum attested uptime, in 1/10,000.
+pub const UPTIME: ValueBounds = ValueBounds { min: 0, max: 10_000, ..count("min_uptime_bps") };
 
 /// A port as people write it, `80`, `80/tcp`, `53/udp` or `udp/53`: its number, and whether it is of UDP.
 ///
@@ -138,7 +140,7 @@ mod tests {
 
     #[test]
     fn both_bounds_are_taken() {
-        for bounds in [LEASE, TOP_UP, BOND, ACTIVATION, BID_LIFE, UNITS, VCPUS, MEMORY, RATE] {
+        for bounds in [LEASE, TOP_UP, BOND, ACTIVATION, BID_LIFE, UNITS, VCPUS, MEMORY, RATE, UPTIME] {
             for value in [bounds.min, bounds.max] {
                 assert_eq!(bounds.check(value), Ok(()));
             }

@@ -6,7 +6,7 @@ pub(crate) use sublet_buyer::{
 };
 pub(crate) use sublet_chain::{Grant, bond_to_buyer};
 pub(crate) use sublet_core::{
-    ledger::cost::{price, promise_of},
+    ledger::cost::{Cost, Renewal, price, promise_of},
     transfer,
 };
 pub(crate) use sublet_daemon::{

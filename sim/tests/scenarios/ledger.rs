@@ -93,6 +93,7 @@ fn a_job_takes_an_uptime_promise_and_pays_its_validators_from_its_budget() {
         let refusal =
             buyer.start_job_on(machine.clone(), "small", &tasks, 479, options.clone()).await.unwrap_err();
         assert!(refusal.to_string().contains("must be at least 0.48"), "{refusal}");
+        assert!(refusal.to_string().contains("is the validators' deposit: raise it, or"), "{refusal}");
 
         buyer.start_job_on(machine, "work", &tasks, 2_430, options).await?;
         let job = buyer.wait_for_job("work", 2_000).await?;

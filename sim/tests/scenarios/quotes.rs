@@ -181,11 +181,19 @@ fn a_quote_refuses_what_it_would_have_to_ignore() {
         for bad in [json!({ "units": 0 }), json!({ "reservation": "1:0-24" }), json!({ "max_price": "1" })] {
             assert!(buyer.quote(&bad).await.is_err(), "{bad}");
         }
-        // These overflow nothing.
+        // This overflows nothing.
         let huge = json!({ "max_rate": u64::MAX.to_string(), "kind": "deployment", "duration": 86_400 });
         assert!(kinds(&buyer.quote(&huge).await?["warnings"]).contains(&"limit_far_above_market"));
         let endless = json!({ "max_rate": u64::MAX.to_string(), "kind": "deployment", "duration": u32::MAX });
-        assert_eq!(buyer.quote(&endless).await?["refusal"]["kind"], "other");
+        let no_cpu = json!({ "unit": { "vcpus": 0, "memory_mib": 512 } });
+        for (bad, said) in [
+            (endless, "a lease cannot be"),
+            (no_cpu, "the number of vCPUs cannot be 0"),
+            (json!({ "min_uptime_bps": 20_000 }), "min_uptime_bps cannot be 20000: give at most 10000"),
+        ] {
+            let error = buyer.quote(&bad).await.unwrap_err();
+            assert!(error.to_string().contains(said), "{error}");
+        }
         Ok(())
     });
 }

@@ -146,6 +146,10 @@ async fn the_deposit_for_validators_is_in_the_quote_and_the_budget_and_hopeless_
     let (short, long) = (rent("5m").await, rent("30m").await);
     assert!(short.contains("do not check a lease of less than 20m") && !short.contains("aside"), "{short}");
     assert!(long.contains("sets up to 15.12 CTK aside") && long.contains("validators"), "{long}");
+    assert!(long.contains("the maximum cost is 19.66"), "{long}");
+    let slip = ["rent", "--memory", "128MiB", "--for", "1h", "--max-rate", "50000/h"];
+    let slip = ask(&stage.buyer, &slip).await.stderr;
+    assert!(slip.contains("this needs") && slip.contains("times the usual price"), "{slip}");
     told(&stage.buyer, &["budget", "set", "10/day"]).await;
     let over = rent("30m").await;
     assert!(over.contains("deposit for validators") && over.contains("budget"), "{over}");

@@ -62,7 +62,8 @@ impl<'a> Quoter<'a> {
     /// # Errors
     /// The request is invalid, or the store cannot be read. That no offer fits is no error, but the quote's `refusal`.
     pub fn quote(self, mut request: QuoteRequest, peers: usize) -> Result<QuoteInfo, EngineError> {
-        bounds::UNITS.check(request.units.unwrap_or(1))?;
+        request.terms(request.max_rate.unwrap_or(1)).map_err(EngineError::input)?.check()?;
+        bounds::UPTIME.check(request.policy.min_uptime_bps)?;
         if request.policy != request.policy.provider_criteria() {
             return Err(EngineError::input(UnknownOption));
         }

@@ -12,10 +12,10 @@ use sublet_api::{client::ApiClient, types::BidRequest};
 use sublet_infra::{
     BidPolicy,
     confidential::SEV_SNP,
-    quote::{QuoteInfo, QuoteRequest},
+    quote::{QuoteInfo, QuoteRequest, WarningKind},
 };
 use sublet_market::{
-    amount::format_duration,
+    amount::{format_at_least, format_duration},
     pricing::Price,
     reserved::ReservationId,
     sla::{Percent, SlaTerms},
@@ -37,7 +37,7 @@ use crate::{
     context::Context,
     errors::{Refused, refuse},
     explicit::Explicit,
-    formats::promise_of,
+    formats::{Cost, Renewal, promise_of},
     output::note,
     values::{self, UnitArgs, describe},
 };
@@ -197,10 +197,16 @@ impl Rent {
         })?;
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let bid = self.start.bid(context, quote.terms.clone(), request.image.clone())?;
-        let check = quote::check(context, client, &bid).await?;
+        // A slip in the limit explains a lack of funds or budget.
+        let far = quote.warning(WarningKind::LimitFarAboveMarket);
+        let warn = || far.iter().for_each(|far| note!("warning: {far}"));
+        let check = quote::check(context, client, &bid).await.inspect_err(|_| warn())?;
         let funds = Funds::plan(context, client, &bid, check.missing.0).await?;
-        note(self.describe(&request, &quote, context.deployment()?.params.notice, &funds));
+        let params = context.deployment()?.params;
+        note(self.describe(&request, &quote, params.notice, &funds));
         quote::print_extras(&check);
+        let maximum = Cost::of_bid(&bid.terms, Renewal::UpTo(bid.policy.top_up_budget), &params, 0).maximum();
+        note!("  the maximum cost is {} in all, without gas", format_at_least(maximum));
         Ok((bid, funds))
     }
 

@@ -62,6 +62,12 @@ pub(super) enum JobError {
     InputChanged { path: PathBuf },
     #[error("the budget must be at least {}: raise it", format_about(*minimum))]
     BudgetTooLow { minimum: u128 },
+    #[error(
+        "the budget must be at least {}, of which {} is the validators' deposit: raise it, or ask for no uptime promise",
+        format_about(*minimum),
+        format_about(*deposit)
+    )]
+    BudgetBelowDeposit { minimum: u128, deposit: u128 },
     #[error("a budget cannot be lowered, since leases may be paid from it: cancel the job instead")]
     BudgetLowered,
     #[error(
@@ -96,7 +102,7 @@ impl ServiceError for JobError {
     fn kind(&self) -> Kind {
         match self {
             Self::Unknown { .. } | Self::UnknownTask { .. } | Self::NoLog { .. } => Kind::NotFound,
-            Self::BudgetTooLow { .. } => Kind::Funds,
+            Self::BudgetTooLow { .. } | Self::BudgetBelowDeposit { .. } => Kind::Funds,
             Self::Reloading => Kind::Unavailable,
             _ => Kind::Invalid,
         }

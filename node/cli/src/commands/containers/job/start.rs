@@ -122,6 +122,8 @@ impl Start {
         client.start_job(&request).await?;
         let mut cheapest = request.machine.clone();
         cheapest.terms.max_rate = quote.cheapest;
+        // A job renews its leases, so validators check even short ones. Any top-up budget tells the check so.
+        cheapest.policy.top_up_budget = 1;
         let check = quote::check(context, client, &cheapest).await?;
         print_quote(&request, &quote, &packed, &input_sizes)?;
         quote::print_extras(&check);
