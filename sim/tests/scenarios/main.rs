@@ -30,6 +30,7 @@ mod sales;
 mod scaling;
 mod storage;
 mod timetables;
+mod usage;
 mod volumes;
 mod workloads;
 

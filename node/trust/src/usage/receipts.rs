@@ -68,11 +68,12 @@ impl Observed {
                 self.vcpus
             ));
         }
-        // Not for what came after the record: the machine may have ended with its lease.
+        // Not for what came after the record: the machine may have ended with its lease. Nor after a provider's restart.
         if let Some((seconds, why)) = &self.missed
             && self.now.saturating_sub(*seconds).saturating_add(MISSED) <= record.until
             && record.usage.memory_bytes > 0
             && !self.stopped
+            && before.is_none_or(|before| before.from < before.until)
         {
             return Some(format!(
                 "it says that the machine runs, which this node misses since {seconds} s: {why}"
@@ -210,10 +211,6 @@ impl Receipts {
         log: &mut UsageLog,
     ) -> Observed {
         let now = self.core.now();
-        // What went through after the counters were read is in the next record. After the last one there is none.
-        let earlier = if log.ask_after <= record.until { log.tunnel_bytes } else { 0 };
-        log.tunnel_bytes = log.tunnel_bytes.saturating_add(self.buyer.connections.carried.take(lease.id));
-        log.ask_after = now;
         let sold = purchase.and_then(|purchase| purchase.offer.as_ref()).map(|offer| offer.order.unit.vcpus);
         let units = purchase.map_or(1, |purchase| purchase.spec.units);
         Observed {
@@ -223,9 +220,20 @@ impl Receipts {
             vcpus: sold.map_or(u64::from(u32::MAX), |vcpus| u64::from(vcpus).saturating_mul(units.into())),
             missed: self.buyer.machines.missed(lease.id),
             stopped: purchase.is_some_and(|purchase| purchase.stopped),
-            tunnel_bytes: if record.last { log.tunnel_bytes } else { earlier },
+            tunnel_bytes: count_bytes(log, record, self.buyer.connections.carried.take(lease.id), now),
         }
     }
+}
+
+/// Logs `carried` and returns what `record` must report. A gap, marked or of missing records, resets the count.
+fn count_bytes(log: &mut UsageLog, record: &UsageRecord, carried: u64, now: u64) -> u64 {
+    let is_gap = record.from == record.until || record.number > log.next;
+    let max = if is_gap { record.tunnel_bytes } else { u64::MAX };
+    // What went through after the counters were read is in the next record. After the last one there is none.
+    let earlier = if log.ask_after <= record.until { log.tunnel_bytes.min(max) } else { 0 };
+    log.tunnel_bytes = log.tunnel_bytes.saturating_add(carried).min(max);
+    log.ask_after = now;
+    if record.last { log.tunnel_bytes } else { earlier }
 }
 
 /// How many records a lease may have by now: each is kept here for more than a year.
@@ -249,6 +257,39 @@ mod tests {
         record.last = false;
         change(&mut record);
         record
+    }
+
+    /// The indices of the disputed records. Each is its seconds, its MiB in all, and the buyer's new MiB.
+    fn disputed(records: &[(u64, u64, u64)]) -> Vec<usize> {
+        let mut log = UsageLog::default();
+        let mut disputed = Vec::new();
+        for (index, &(seconds, reported, carried)) in records.iter().enumerate() {
+            let record = record(|record| {
+                record.number = log.next;
+                record.from = log.until;
+                record.until = log.until + seconds;
+                record.last = index + 1 == records.len();
+                record.tunnel_bytes = reported << 20;
+            });
+            let expected = count_bytes(&mut log, &record, carried << 20, record.until);
+            if expected > record.tunnel_bytes + IN_FLIGHT {
+                disputed.push(index);
+            }
+            log.note(&record, B256::ZERO);
+        }
+        disputed
+    }
+
+    #[test]
+    fn bytes_that_a_restart_lost_are_not_disputed() {
+        assert!(disputed(&[(0, 0, 40), (300, 0, 0), (300, 0, 0), (300, 0, 0)]).is_empty());
+        assert!(disputed(&[(300, 50, 90), (0, 50, 40), (300, 50, 0), (0, 50, 40), (10, 50, 0)]).is_empty());
+    }
+
+    #[test]
+    fn too_few_bytes_are_disputed_before_and_after_a_restart() {
+        assert_eq!(disputed(&[(300, 0, 40), (300, 0, 0), (300, 0, 0)]), [1, 2]);
+        assert_eq!(disputed(&[(0, 0, 40), (300, 0, 0), (300, 0, 40), (300, 0, 0)]), [3]);
     }
 
     #[test]
@@ -283,6 +324,8 @@ mod tests {
         assert_eq!(missed(30).dispute(&honest, None), None, "that may be a restart");
         let stands_still = record(|record| record.usage.memory_bytes = 0);
         assert_eq!(missed(600).dispute(&stands_still, None), None, "it says so itself");
+        let gap = record(|record| record.until = record.from);
+        assert_eq!(missed(600).dispute(&honest, Some(&gap)), None, "its provider's node was down");
         let talkative = Observed { tunnel_bytes: 1 << 30, ..observed };
         assert!(talkative.dispute(&honest, None).unwrap().contains("1073741824 bytes"));
     }

@@ -39,8 +39,8 @@ const MAX_SENDING: usize = 8;
 /// Makes and delivers this provider's records.
 pub struct Recorder {
     core: Arc<Core>,
-    /// Each record follows from the one before.
-    records: tokio::sync::Mutex<()>,
+    /// Chain time since which no count of tunnel bytes was lost. Its lock keeps the records in order.
+    counted_since: tokio::sync::Mutex<u64>,
     /// There is a new one to send.
     recorded: Notify,
 }
@@ -64,7 +64,7 @@ impl ProviderHook for Recorder {
 impl Recorder {
     /// Starts nothing: see [`Recorder::run`].
     pub fn new(core: Arc<Core>) -> Self {
-        Self { core, records: Default::default(), recorded: Notify::new() }
+        Self { counted_since: tokio::sync::Mutex::new(core.now()), core, recorded: Notify::new() }
     }
 
     /// Makes and sends records until `stop`.
@@ -103,10 +103,9 @@ impl Recorder {
         Ok(())
     }
 
-    /// Signs what the machine of a lease has used until now. The `last` record is made before the machine is removed, and
-    /// once.
+    /// Signs what a lease's machine has used until now. The `last` record is made once, before the machine is removed.
     async fn record_usage(&self, readings: &dyn Readings, id: B256, last: bool) -> Result<(), EngineError> {
-        let _turn = self.records.lock().await;
+        let mut counted_since = self.counted_since.lock().await;
         let store = &self.core.store;
         let Some(lease) = store.find::<ChainLease>(id.as_slice())? else { return Ok(()) };
         // Nobody has paid for a machine that was never activated.
@@ -117,16 +116,18 @@ impl Recorder {
             None => UsageLog::new(id),
         };
         let before = last_record(store, &log)?;
+        let known = before.map_or_else(Usage::default, |before| Usage { memory_bytes: 0, ..before.usage });
         let usage = match readings.usage(id).await {
             Ok(now) => log.counted(now),
             // It is gone already: what was known is true still.
             Err(error) if last => {
                 tracing::debug!(lease = %id, %error, "the last usage record repeats the one before");
-                before.map_or_else(Usage::default, |before| Usage { memory_bytes: 0, ..before.usage })
+                known
             }
             Err(error) => return Err(error),
         };
         let from = before.map_or(started, |before| before.until);
+        let since = std::mem::replace(&mut *counted_since, self.core.now()); // Restored on success.
         let carried = readings.take_tunnel_bytes(id);
         let record = UsageRecord {
             lease: id,
@@ -138,13 +139,19 @@ impl Recorder {
             tunnel_bytes: before.map_or(0, |before| before.tunnel_bytes).saturating_add(carried),
             previous: log.head,
         };
-        let digest = record.digest(&self.core.chain.domain());
-        let signature = self.core.account.sign_digest(digest).await?;
-        store.put(&UsageEntry { signed: SignedUsage { record, signature }, receipt: None })?;
-        // Nobody has heard of a record that the log does not count: the next one takes its place.
-        failpoint::reach(&["provider.usage.signed"]);
-        log.note(&record, digest);
-        store.put(&log)?;
+        // A record without duration tells the buyer that bytes since the previous one may be uncounted.
+        let gap = (from < since).then_some(UsageRecord { until: from, last: false, usage: known, ..record });
+        for record in gap.into_iter().chain([record]) {
+            let record = UsageRecord { number: log.next, previous: log.head, ..record };
+            let digest = record.digest(&self.core.chain.domain());
+            let signature = self.core.account.sign_digest(digest).await?;
+            store.put(&UsageEntry { signed: SignedUsage { record, signature }, receipt: None })?;
+            // Nobody has heard of a record that the log does not count: the next one takes its place.
+            failpoint::reach(&["provider.usage.signed"]);
+            log.note(&record, digest);
+            store.put(&log)?;
+        }
+        *counted_since = since;
         self.recorded.notify_one();
         Ok(())
     }
