@@ -170,15 +170,16 @@ impl Channel for SessionChannel {
             pending().await
         };
         let receive = async {
-            let mut code = u32::from(SSH_FAILED);
+            let mut code = None;
             while let Some(message) = reader.wait().await {
                 match message {
                     ChannelMsg::Data { data } => drop(output.write_all(&data).await),
                     ChannelMsg::ExtendedData { data, .. } => drop(errors.write_all(&data).await),
-                    ChannelMsg::ExitStatus { exit_status } => code = exit_status,
+                    ChannelMsg::ExitStatus { exit_status } => code = Some(exit_status),
+                    ChannelMsg::ExitSignal { .. } => code = Some(SSH_FAILED.into()),
                     ChannelMsg::Failure => return Err(SshError::Refused),
                     // Output can follow the exit status.
-                    ChannelMsg::Close => return Ok(code),
+                    ChannelMsg::Close => return code.ok_or(SshError::Lost),
                     _ => {}
                 }
             }
