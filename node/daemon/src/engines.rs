@@ -144,7 +144,7 @@ fn assemble(
     let services = Services::new(
         &core,
         home,
-        credentials,
+        Arc::new(credentials),
         (&config.buyer.settings(&config.market), gasless, confidential),
         selling,
         routes,

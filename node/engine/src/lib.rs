@@ -105,17 +105,15 @@ impl Services {
     pub fn new(
         core: &Arc<Core>,
         home: &Home,
-        credentials: Credentials,
+        credentials: Arc<Credentials>,
         (buying, gasless, confidential): (&BuyerSettings, GaslessSettings, ConfidentialSettings),
         selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
         ingress: Option<RouteSettings>,
         stop: &CancellationToken,
     ) -> Arc<Self> {
         let workers = Arc::<Workers>::default();
-        let credentials = Arc::new(credentials);
         let listener = Arc::clone(&workers);
-        let uptime =
-            Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
+        let uptime = Arc::new(UptimeService::new(Arc::clone(core), move |heard| listener.hear(heard)));
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
         let gasless = Gasless::new(core, gasless);
         let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));

@@ -20,7 +20,7 @@ use alloy_primitives::B256;
 use sublet_buyer::{Buyer, NewBid};
 use sublet_core::{
     EngineError,
-    ledger::{Allowance, price},
+    ledger::{Allowance, cost::price},
     relay::min_top_up,
 };
 use sublet_store::Purchase;

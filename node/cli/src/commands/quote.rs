@@ -74,6 +74,16 @@ pub(super) async fn check(
     Ok(check)
 }
 
+/// The same for a pool's machine, which is renewed and so checked by validators. Any top-up budget says so.
+pub(super) async fn check_renewed(
+    context: &Context,
+    client: &ApiClient,
+    mut bid: BidRequest,
+) -> anyhow::Result<FullBidCheck> {
+    bid.policy.top_up_budget = 1;
+    check(context, client, &bid).await
+}
+
 /// What so many seconds cost, roughly.
 pub(super) fn cost(rate: u64, seconds: u32) -> String {
     let cost = price(rate, seconds.into());

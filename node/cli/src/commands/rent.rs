@@ -37,7 +37,7 @@ use crate::{
     context::Context,
     errors::{Refused, refuse},
     explicit::Explicit,
-    formats::{Cost, Renewal, promise_of},
+    formats::{Cost, Renewal, price, promise_of},
     output::note,
     values::{self, UnitArgs, describe},
 };
@@ -206,7 +206,9 @@ impl Rent {
         note(self.describe(&request, &quote, params.notice, &funds));
         quote::print_extras(&check);
         let maximum = Cost::of_bid(&bid.terms, Renewal::UpTo(bid.policy.top_up_budget), &params, 0).maximum();
-        note!("  the maximum cost is {} in all, without gas", format_at_least(maximum));
+        if maximum > price(bid.terms.max_rate, bid.terms.duration.into()) {
+            note!("  the maximum cost is {} in all, without gas", format_at_least(maximum));
+        }
         Ok((bid, funds))
     }
 

@@ -88,8 +88,8 @@ impl AddressArgs {
     }
 
     fn parse(&self, text: &str, ports: &Ports) -> Result<WorkloadDomain, Refused> {
-        let mut domain = WorkloadDomain::default();
-        let wrong = |why: &str| Refused(format!("--domain {text}: {why}"));
+        let (mut domain, wrong) =
+            (WorkloadDomain::default(), |why: &str| Refused(format!("--domain {text}: {why}")));
         domain.passthrough = self.tls == Some(Tls::Passthrough);
         let with_port = text.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?)));
         domain.name = address::domain(with_port.map_or(text, |(name, _)| name))

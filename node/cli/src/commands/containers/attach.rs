@@ -65,8 +65,7 @@ async fn exit_code(
 ) -> anyhow::Result<u8> {
     let workload = progress::start(client, launch).await?;
     workload.addresses.iter().for_each(note);
-    let name = &workload.name;
-    let input = if streams.interactive { "--interactive" } else { "" };
+    let (name, input) = (&workload.name, if streams.interactive { "--interactive" } else { "" });
     // The lock keeps the machine until all output has arrived. Detaching is like a broken connection.
     let script = format!(
         "flock /run/sublet-attached docker start --attach {input} {name}; code=$?

@@ -39,8 +39,7 @@ struct Folder {
 
 /// Adds a service's build to the bundle, and makes `build` name the machine's copies.
 pub(super) fn pack(service: &str, build: &mut Value, bundle: &mut Bundle) -> anyhow::Result<Build> {
-    let mut packed = Build::default();
-    let mut names = Vec::new();
+    let (mut packed, mut names) = (Build::default(), Vec::new());
     let more = build.get_mut("additional_contexts").and_then(Value::as_object_mut).into_iter().flatten();
     for (number, (name, context)) in more.enumerate() {
         names.push(name.clone());
@@ -56,8 +55,7 @@ pub(super) fn pack(service: &str, build: &mut Value, bundle: &mut Bundle) -> any
     let Some(context) = Folder::of(&build["context"])? else {
         return Ok(Build { downloads: true, ..packed });
     };
-    let mut dockerfile = text(&build["dockerfile_inline"]);
-    let mut own_rules = None;
+    let (mut dockerfile, mut own_rules) = (text(&build["dockerfile_inline"]), None);
     if dockerfile.is_none() {
         // It may be outside the context, or excluded from it.
         let file = context.file(&text(&build["dockerfile"]).unwrap_or_else(|| "Dockerfile".into()))?;

@@ -72,8 +72,7 @@ impl Bundle {
         let file = file.with_context(|| format!("cannot write in {}", folder.display()))?;
         let mut archive = tar::Builder::new(BufWriter::new(file));
         archive.follow_symlinks(false);
-        let home = home.path().canonicalize()?;
-        let base = normalized(&std::path::absolute(base)?);
+        let (home, base) = (home.path().canonicalize()?, normalized(&std::path::absolute(base)?));
         Ok(Self { archive, home, base, mounted: Vec::new(), disclosed: BTreeSet::new() })
     }
 

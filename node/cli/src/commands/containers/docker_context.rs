@@ -15,8 +15,7 @@ pub(crate) struct DockerContext {
 
 impl DockerContext {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let name = workload_name(&self.name);
-        let all = context.client()?.workloads().await?;
+        let (name, all) = (workload_name(&self.name), context.client()?.workloads().await?);
         let lease = match all.into_iter().find(|one| one.name == name) {
             Some(workload) => workload.lease,
             None => Some(context.lease_id(&self.name).await?),

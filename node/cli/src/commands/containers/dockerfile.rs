@@ -19,8 +19,7 @@ pub(super) struct Dockerfile {
 impl Dockerfile {
     /// `arguments` are the build's, and `contexts` the names of its additional contexts.
     pub(super) fn read(text: &str, arguments: &BTreeMap<String, String>, contexts: &[String]) -> Self {
-        let mut file = Self::default();
-        let mut variables = BTreeMap::new();
+        let (mut file, mut variables) = (Self::default(), BTreeMap::new());
         for line in text.replace("\\\r\n", " ").replace("\\\n", " ").lines() {
             let (flags, words): (Vec<&str>, Vec<&str>) =
                 line.split_whitespace().partition(|word| word.starts_with("--"));

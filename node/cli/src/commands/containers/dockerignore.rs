@@ -44,8 +44,7 @@ fn translate(pattern: &str) -> String {
             part => parts.push(part),
         }
     }
-    let pattern = parts.join("/");
-    let mut regex = String::new();
+    let (pattern, mut regex) = (parts.join("/"), String::new());
     let mut rest = pattern.chars().peekable();
     while let Some(c) = rest.next() {
         match c {

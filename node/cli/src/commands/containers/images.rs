@@ -19,7 +19,7 @@ use crate::{errors::Refused, output::note};
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Pulls {
     pub(super) any: bool,
-    /// Compressed, as far as the registries have reported.
+    /// Compressed, as far as the registries have told.
     pub(super) bytes: u64,
 }
 

@@ -115,7 +115,7 @@ impl Launch {
         let mut lines: Vec<String> = self.needs.crowding().filter(|_| !is_kept).into_iter().collect();
         lines.extend(contents.overview.ports(&self.name, &self.needs.ports, &request));
         lines.extend(contents.overview.data(self.kind, &images));
-        self.print_summary(&workload, &lines, &packed);
+        self.tell(&workload, &lines, &packed);
         let end = request.seconds.map(|seconds| format!("in {}", format_duration(seconds.into())));
         if let Some(end) = end.or_else(|| Some(format!("at {}", values::time(ends_at?)))) {
             note!("  it ends {end} at the latest, and its disk is deleted then");
@@ -151,8 +151,7 @@ impl Launch {
 
     /// The deployment of a Compose project that is up already.
     async fn existing(&self, client: &ApiClient) -> anyhow::Result<Option<Reading>> {
-        let name = &self.name;
-        let deadline = Instant::now() + ENDING_LIMIT;
+        let (name, deadline) = (&self.name, Instant::now() + ENDING_LIMIT);
         let mut has_waited = false;
         let deployment = loop {
             match client.deployments().await?.into_iter().find(|one| one.name == *name) {
@@ -303,7 +302,7 @@ impl Launch {
     }
 
     /// Prints the budget, the `lines` about the containers, and what others get to see.
-    fn print_summary(&self, Workload { budget, group, .. }: &Workload, lines: &[String], packed: &Packed) {
+    fn tell(&self, Workload { budget, group, .. }: &Workload, lines: &[String], packed: &Packed) {
         for (amount, period) in [(budget.total, "in all"), (budget.per_day, "a day")] {
             let Some(amount) = amount else { continue };
             let time = format_duration(u64::from(terms::seconds_for(amount, group.max_rate)) / 60 * 60);

@@ -187,8 +187,7 @@ impl PortLines<'_> {
             format!("only you reach port {} of {who}: `{} udp/{port}`", listed(&udp), self.forward)
         }));
         lines.extend(inside.first().map(|(_, one)| {
-            let ports = listed(&inside);
-            let public = self.public(one.target);
+            let (ports, public) = (listed(&inside), self.public(one.target));
             format!("only the machine itself reaches port {ports} of {who}: leave out 127.0.0.1; for a public address, write {public}")
         }));
         if service.is_on_host_network && service.ports.is_empty() {

@@ -43,9 +43,7 @@ pub(super) async fn start_detached(context: &Context, name: &str, launch: &Confi
 /// Hands a workload to the node, and returns once it runs or its container has exited.
 pub(super) async fn start(client: &ApiClient, launch: &Confirmed) -> anyhow::Result<WorkloadInfo> {
     let mut workload = client.apply_workload(&launch.request).await?;
-    let name = workload.name.clone();
-    let mut printed = Printed::default();
-    let mut renting_since = Instant::now();
+    let (name, mut printed, mut renting_since) = (workload.name.clone(), Printed::default(), Instant::now());
     loop {
         printed.log(&workload);
         let problem = workload.problem.as_deref();

@@ -205,8 +205,7 @@ impl<'a> Repository<'a> {
 }
 
 async fn json<T: DeserializeOwned>(answer: Response) -> anyhow::Result<T> {
-    let mut answer = answer.error_for_status()?;
-    let mut body = Vec::new();
+    let (mut answer, mut body) = (answer.error_for_status()?, Vec::new());
     while let Some(chunk) = answer.chunk().await? {
         body.extend(chunk);
         anyhow::ensure!(body.len() <= MAX_ANSWER_BYTES, "the registry's answer is too large");

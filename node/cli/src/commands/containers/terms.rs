@@ -37,7 +37,7 @@ pub(super) const MIN_UNIT: Resources =
     Resources { vcpus: 1, memory_mib: 512, disk_gib: 3, gpus: 0, disk_iops: 0, net_mbps: 0 };
 const DEFAULT_MEMORY_MIB: u32 = 1024;
 /// With less memory than this for each container, the quote warns.
-const MIN_CONTAINER_MIB: u32 = 128;
+const LEAST_CONTAINER_MIB: u32 = 128;
 const DEFAULT_DISK_GIB: u32 = 4;
 /// What the image takes of the disk, rounded down.
 const SYSTEM_DISK_GIB: u32 = 1;
@@ -193,9 +193,9 @@ impl MarketArgs {
                 needs.usual_disk_gib()
             );
         }
-        let min_vcpus = needs.demands.vcpus.max(MIN_UNIT.vcpus);
+        let least_vcpus = needs.demands.vcpus.max(MIN_UNIT.vcpus);
         Ok(Resources {
-            vcpus: needs.vcpus.unwrap_or_default().max(min_vcpus),
+            vcpus: needs.vcpus.unwrap_or_default().max(least_vcpus),
             memory_mib: needs.memory_mib.unwrap_or_default().max(MIN_UNIT.memory_mib),
             disk_gib: self.disk.unwrap_or(disk_gib),
             gpus: needs.gpus,
@@ -222,8 +222,7 @@ impl MarketArgs {
 
     /// What a running machine lacks and cannot get, in words.
     pub(super) fn lacks(&self, needs: &Needs, machine: &Machine) -> anyhow::Result<Vec<String>> {
-        let unit = self.minimum_unit(needs)?;
-        let traits = self.required_traits(needs)?;
+        let (unit, traits) = (self.minimum_unit(needs)?, self.required_traits(needs)?);
         let size = (!machine.unit.covers(&unit)).then(|| format!("the size {}", values::describe(&unit)));
         let promised = SlaTerms::of(&machine.traits)?;
         let kept = self.uptime.filter(|wanted| promised.is_some_and(|terms| terms.satisfies(wanted)));
@@ -254,7 +253,7 @@ impl Needs {
 
     /// A warning if many containers share the default memory.
     pub(super) fn crowding(&self) -> Option<String> {
-        let wanted = self.containers.saturating_mul(MIN_CONTAINER_MIB).saturating_add(SYSTEM_MEMORY_MIB);
+        let wanted = self.containers.saturating_mul(LEAST_CONTAINER_MIB).saturating_add(SYSTEM_MEMORY_MIB);
         (self.memory_mib.is_none() && wanted > DEFAULT_MEMORY_MIB).then(|| {
             format!(
                 "warning: {} containers state no memory, so only {} is asked for all of them: pass --memory {}GiB, or what they need",

@@ -12,8 +12,8 @@ pub(super) async fn size(client: &ApiClient, mounts: &Mounts) -> Result<u64, Cli
 
 /// The volumes that `down -v` deletes: those that are named after the project, and are not external.
 pub(super) fn owned(model: &Value) -> Vec<String> {
-    let project = model["name"].as_str().unwrap_or_default();
-    let all = model["volumes"].as_object().into_iter().flatten();
+    let (project, all) =
+        (model["name"].as_str().unwrap_or_default(), model["volumes"].as_object().into_iter().flatten());
     all.filter_map(|(key, one)| {
         Some(format!("{project}_{key}")).filter(|name| one["name"] == *name && one["external"] != true)
     })

@@ -107,7 +107,7 @@ impl Deploy {
         let mut request = FunctionRequest::new(name, self.port, via, bid, options);
         client.deploy_function(&request).await?;
 
-        let check = quote::check(context, client, &request.machine).await?;
+        let check = quote::check_renewed(context, client, request.machine.clone()).await?;
         print_quote(&request, &quote, &packed, &gateway, before.is_some());
         quote::print_extras(&check);
         let FunctionOptions { scaling, budget, daily_budget, .. } = request.options;

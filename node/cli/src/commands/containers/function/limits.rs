@@ -48,14 +48,13 @@ pub(crate) struct LimitArgs {
 impl LimitArgs {
     /// What no flag names stays.
     pub(super) fn change(&self, before: &FunctionInfo) -> FunctionLimits {
-        let mut all = before.scaling;
+        let (mut limits, mut all) = (FunctionLimits::default(), before.scaling);
         all.min = self.min.unwrap_or(all.min);
         all.max = self.max.unwrap_or(all.max.max(all.min));
         all.concurrency = self.concurrency.unwrap_or(all.concurrency);
         all.idle = self.idle.unwrap_or(all.idle);
         all.hold = self.hold.unwrap_or(all.hold);
         all.start_timeout = self.start_timeout.unwrap_or(all.start_timeout);
-        let mut limits = FunctionLimits::default();
         limits.scaling = all;
         limits.budget = self.budget.map_or(before.budget, |it| it.0);
         limits.daily_budget = self.daily_budget.map_or(before.daily_budget, |it| it.0);

@@ -16,8 +16,7 @@ pub(super) fn read<T: Parser>(path: &Path) -> anyhow::Result<T> {
 }
 
 pub(super) fn parse<T: Parser>(text: &str) -> anyhow::Result<T> {
-    let mut table = text.parse::<Table>()?;
-    let mut words = vec![String::new()];
+    let (mut table, mut words) = (text.parse::<Table>()?, vec![String::new()]);
     let Some(Value::Array(command)) = table.remove("command") else {
         bail!("it needs a list such as command = [\"gzip\", \"-c\", \"{{in}}\"]");
     };

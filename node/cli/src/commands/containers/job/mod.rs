@@ -62,8 +62,7 @@ pub(crate) enum Job {
 
 impl Job {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let client = context.running().await?;
-        let output = context.output;
+        let (client, output) = (context.running().await?, context.output);
         match self {
             Self::Run(command) => command.run(context, &client).await,
             Self::List => output.print(&client.jobs().await?, |all| text::listed(all)),

@@ -122,9 +122,7 @@ impl Start {
         client.start_job(&request).await?;
         let mut cheapest = request.machine.clone();
         cheapest.terms.max_rate = quote.cheapest;
-        // A job renews its leases, so validators check even short ones. Any top-up budget tells the check so.
-        cheapest.policy.top_up_budget = 1;
-        let check = quote::check(context, client, &cheapest).await?;
+        let check = quote::check_renewed(context, client, cheapest).await?;
         print_quote(&request, &quote, &packed, &input_sizes)?;
         quote::print_extras(&check);
         let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
@@ -157,8 +155,7 @@ impl Spec {
             "name the tasks' container image with --image, or a machine's image with --machine-image"
         );
         let name = self.name.clone().unwrap_or(format!("job-{}", hex::encode(&home::random()?[..3])));
-        let tasks = self.sources.tasks(base)?;
-        let options = self.options(base)?;
+        let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
         let images = Images::new(self.machine.offers.platform(), self.send_images);
         let shared = Shared::all(&context.home, base, &self.share)?;
         let bundle = files::bundle_of(&context.home, base, &shared)?;

@@ -82,9 +82,7 @@ pub(super) async fn until_still(
 async fn watch(context: &Context, mut client: ApiClient, mut job: JobInfo) -> anyhow::Result<JobInfo> {
     let style = ProgressStyle::with_template("{bar:16} {wide_msg}")?;
     let bar = ProgressBar::new(job.tasks.into()).with_style(style).with_finish(ProgressFinish::AndClear);
-    let mut printed_at: Option<Instant> = None;
-    let mut answered_at = Instant::now();
-    let mut problem = None;
+    let (mut printed_at, mut answered_at, mut problem) = (None::<Instant>, Instant::now(), None);
     while matches!(job.state, JobState::Running | JobState::Closing) {
         bar.set_position((job.done + job.failed).into());
         bar.set_message(text::progress(&job));

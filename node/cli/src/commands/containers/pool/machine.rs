@@ -60,8 +60,7 @@ impl MachineArgs {
         needs: &Needs,
         largest_input: u64,
     ) -> anyhow::Result<QuoteRequest> {
-        let gpus = self.gpus.unwrap_or(0);
-        let reserved = reserved_memory_mib(has_docker);
+        let (gpus, reserved) = (self.gpus.unwrap_or(0), reserved_memory_mib(has_docker));
         let files = largest_input.saturating_mul(INPUT_FACTOR);
         let (minimum_memory, disk_gib) = match has_docker {
             true => (

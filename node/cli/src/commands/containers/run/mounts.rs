@@ -69,10 +69,7 @@ impl Mount {
 
     /// `type=KIND,source=SOURCE,target=TARGET[,readonly]`
     pub(super) fn of_mount(given: &str) -> anyhow::Result<Self> {
-        let mut kind = "volume";
-        let mut source = "";
-        let mut target = "";
-        let mut options = Vec::<String>::new();
+        let (mut kind, mut source, mut target, mut options) = ("volume", "", "", Vec::<String>::new());
         for field in given.split(',') {
             let (key, value) = field.split_once('=').unwrap_or((field, "true"));
             match (key, value) {
