@@ -71,8 +71,10 @@ impl Records<'_> {
         is_visible: impl Fn(&LeaseInfo) -> bool,
     ) -> Result<Vec<FullLease>, StoreError> {
         let is_wanted = |lease: &ChainLease| {
+            // Neither open nor ended: a reorganisation has reverted its settlement.
+            let is_reverted = lease.view.state == LeaseState::None && lease.end.is_none();
             wanted.role.is_none_or(|role| role == role_in(self.maker, lease))
-                && wanted.open.is_none_or(|open| open == end_of(lease).is_none())
+                && wanted.open.is_none_or(|open| !is_reverted && open == end_of(lease).is_none())
                 && wanted.after.as_ref().is_none_or(|after| *after < place(lease.id, &lease.events))
         };
         let limit = wanted.limit.and_then(|limit| usize::try_from(limit.get()).ok()).unwrap_or(usize::MAX);
