@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sublet_market::EndReason;
 use sublet_sim::{Power, sleep};
 
-use crate::{answering, id_of, rented, scenario, status};
+use crate::{answering, id_of, quotes::plan, rented, scenario, status};
 
 #[test]
 fn a_deployment_whose_node_slept_gets_its_disk_back_and_says_so_until_acknowledged() {
@@ -72,6 +72,36 @@ fn a_restored_home_adopts_the_lease_of_a_bid_that_it_takes_for_expired() {
         sleep(30).await;
         let bid: sublet_api::types::BidInfo = buyer.node.get(&format!("bids/{lease}")).await?;
         assert_eq!(bid.phase.as_str(), "leased");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_plan_names_a_kept_disk_that_its_deployment_would_no_longer_rent_again() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        let topology = |version: &str| {
+            let properties =
+                json!({ "max_price": "4 CTK/h", "lease": "5m", "environment": { "VERSION": version } });
+            json!({ "node_templates": { "web": { "type": "sublet.nodes.Machine", "properties": properties } } })
+        };
+        let lost_by = async |version| {
+            let lost = plan(&buyer, &topology(version)).await.unwrap()["lost_disks"].take();
+            lost.as_array().into_iter().flatten().map(|it| it["lease"].clone()).collect::<Vec<_>>()
+        };
+        buyer.apply("shop", topology("a"), None).await?;
+        sleep(40).await;
+        let old = answering(world)[0].order.lease;
+        buyer.node.kill();
+        provider.node.delete(&format!("offers/{}", provider.series)).await?;
+        sleep(320).await;
+        buyer.node.start()?;
+        sleep(60).await;
+        assert_eq!((lost_by("a").await, lost_by("b").await), (vec![], vec![json!(old)]));
+        provider.offer(json!({})).await?;
+        world.until("its disk", 180, || !answering(world).is_empty()).await?;
+        assert_eq!(lost_by("b").await, [json!(answering(world)[0].order.lease)]);
         Ok(())
     });
 }

@@ -15,7 +15,7 @@ fn topology(vcpus: u32, properties: Value) -> Value {
     json!({ "node_templates": { "web": web } })
 }
 
-async fn plan(buyer: &Buyer<'_>, topology: &Value) -> anyhow::Result<Value> {
+pub(crate) async fn plan(buyer: &Buyer<'_>, topology: &Value) -> anyhow::Result<Value> {
     let document = json!({
         "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"],
         "topology_template": topology,

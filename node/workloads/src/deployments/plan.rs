@@ -22,6 +22,7 @@ use super::{
     observed::{Machine, Observed, promise_of},
     offers::{in_units, terms_of},
     policy::is_outdated_bid,
+    recovery::{awaited_disks, has_disk},
 };
 
 /// What a machine of a group would cost now.
@@ -96,7 +97,7 @@ pub(super) fn plan(buyer: &Buyer, template: Template, extras: Extras) -> Result<
     let rented_again = before.map(|before| rented_again(&before, &after)).unwrap_or_default();
     warnings.extend(stay_finished(&after));
     let mut observed = Observed::read(buyer, &after)?;
-    let lost_disks = lost_disks(&observed, &mut warnings);
+    let lost_disks = lost_disks(&observed, &mut warnings)?;
     let replaced = lost_disks.iter().filter(|lost| lost.replaced);
     for (name, _) in replaced.flat_map(|lost| after.extras.volumes_of(&lost.group)) {
         warnings.push(format!(
@@ -119,10 +120,11 @@ pub(super) fn plan(buyer: &Buyer, template: Template, extras: Extras) -> Result<
     Ok(Plan { template: after.template, changes, rented_again, lost_disks, groups, warnings })
 }
 
-fn lost_disks(observed: &Observed<'_>, warnings: &mut Vec<String>) -> Vec<LostDisk> {
+fn lost_disks(observed: &Observed<'_>, warnings: &mut Vec<String>) -> Result<Vec<LostDisk>, EngineError> {
     let template = &observed.deployment.template;
     let mut lost = Vec::new();
-    for one in observed.machines.iter().filter(|one| matches!(one.state, State::Starting | State::Up)) {
+    let awaited = awaited_disks(observed)?;
+    for one in observed.machines.iter().filter(|one| has_disk(one)).chain(&awaited) {
         let seen = observed.seen(one);
         let host_name = one.purchase.called();
         let stays_outside = template.groups.get(&seen.group).is_some_and(|group| {
@@ -141,7 +143,7 @@ fn lost_disks(observed: &Observed<'_>, warnings: &mut Vec<String>) -> Vec<LostDi
         }
     }
     lost.sort_by(|one, other| one.host_name.cmp(&other.host_name));
-    lost
+    Ok(lost)
 }
 
 fn costs(observed: &Observed<'_>, warnings: &mut Vec<Warning>) -> Result<Vec<Planned>, EngineError> {

@@ -1,10 +1,10 @@
 //! After the loss of a machine, its kept disk is rented again where that is possible.
 
 use alloy_primitives::B256;
-use sublet_core::{EngineError, incidents::DISK_NOT_RESTORED};
-use sublet_fleet::Member;
+use sublet_core::{Core, EngineError, incidents::DISK_NOT_RESTORED};
+use sublet_fleet::{Member, State};
 use sublet_infra::Group;
-use sublet_store::DeployedMachine;
+use sublet_store::Loss;
 
 use super::{
     decide::is_current,
@@ -29,14 +29,33 @@ pub(super) enum Disk {
     Undecided,
 }
 
+pub(super) fn has_disk(machine: &Machine) -> bool {
+    matches!(machine.state, State::Starting | State::Up)
+}
+
+fn lost_machine(core: &Core, loss: &Loss) -> Result<Option<Machine>, EngineError> {
+    let Some(record) = core.store.find(loss.lease.as_slice())? else { return Ok(None) };
+    Ok(Member::read(core, loss.lease, record)?)
+}
+
+/// The lost machines whose kept disks their empty places are to rent again.
+pub(super) fn awaited_disks(observed: &Observed<'_>) -> Result<Vec<Machine>, EngineError> {
+    let mut all = Vec::new();
+    for loss in observed.deployment.losses.values().filter(|loss| loss.restore) {
+        let Some(old) = lost_machine(observed.core, loss)? else { continue };
+        let until = old.lease.as_ref().and_then(|lease| old.purchase.disk_kept_until(lease));
+        let is_filled =
+            observed.machines.iter().any(|it| has_disk(it) && it.purchase.called() == old.purchase.called());
+        all.extend((!is_filled && until.is_none_or(|until| observed.core.now() < until)).then_some(old));
+    }
+    Ok(all)
+}
+
 /// The disk for an empty place. A kept disk that cannot be used is reported.
 pub(super) fn disk_for(observed: &Observed<'_>, host: &str, group: &Group) -> Result<Disk, EngineError> {
     let Observed { buyer, core, deployment, .. } = *observed;
     let Some(loss) = deployment.losses.get(host).filter(|loss| loss.restore) else { return Ok(Disk::New) };
-    let Some(record) = core.store.find::<DeployedMachine>(loss.lease.as_slice())? else {
-        return Ok(Disk::New);
-    };
-    let Some(old) = Member::read(core, loss.lease, record)? else { return Ok(Disk::New) };
+    let Some(old) = lost_machine(core, loss)? else { return Ok(Disk::New) };
     let Machine { record, purchase, lease: Some(lease), .. } = &old else { return Ok(Disk::New) };
     let now = core.now();
     let must_avoid = |other: &Machine| {
