@@ -44,12 +44,13 @@ class Lease:
             raise SubletError(f"no machine: {reason}: see `sublet bid show {self.id}`", "refused")
         return bid["access"] if bid["phase"] == "leased" and not bid.get("waits_for") else None
 
-    def outlook(self) -> tuple[bool, int | None]:
-        """Returns whether the provider has given notice, and the prepaid seconds if the lease is running."""
+    def state(self) -> tuple[bool, bool]:
+        """Returns whether the bid has become a lease, and whether its provider has given notice."""
         bid = self._show()
-        return bool(bid.get("must_leave")), self._seconds_left() if bid["phase"] == "leased" else None
+        return bid["phase"] == "leased", bool(bid.get("must_leave"))
 
-    def _seconds_left(self) -> int | None:
+    def seconds_left(self) -> int | None:
+        """Returns the prepaid time of a bid that has become a lease, or None unless that is running."""
         lease = self._connection.call("GET", f"/v1/leases/{self.id}")
         now = self._connection.call("GET", "/v1/status")["chain_time"]
         return lease["funded_until"] - now if lease["state"] == "active" else None

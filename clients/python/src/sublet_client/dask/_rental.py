@@ -77,9 +77,10 @@ async def _renew(lease: Lease, seconds: int, on_notice: Callable[[], None]) -> N
     while True:
         await asyncio.sleep(CHECK_SECONDS)
         try:
-            must_leave, left = await in_thread(lease.outlook)
+            is_leased, must_leave = await in_thread(lease.state)
             if must_leave:
                 on_notice()
+            left = await in_thread(lease.seconds_left) if is_leased else None
             if left is not None and left <= seconds:
                 await in_thread(lease.extend, seconds)
             last_code = None
