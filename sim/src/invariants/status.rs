@@ -41,6 +41,19 @@ pub(crate) async fn watch_statuses(world: &World) -> Infallible {
     }
 }
 
+/// The time for which a condition announces the loss of its subject's disk, if it does.
+fn announced_for(world: &World, kind: &str, subject: &str, what: &str) -> Option<u64> {
+    match kind {
+        _ if subject.is_empty() => None,
+        // That a lease ends soon says nothing about a disk that is kept, or about the end after a later top-up.
+        "lease_ends_soon" if what.contains("its disk is deleted") => {
+            Some(world.lease(subject.parse().ok()?).funded_until)
+        }
+        "lease_ends_soon" => None,
+        _ => Some(clock::now()),
+    }
+}
+
 #[derive(Default)]
 struct Watch {
     /// Kinds and subjects at the last look.
@@ -61,9 +74,10 @@ impl Watch {
                 history::count(format!("condition.{kind}"));
             }
             self.shown.insert(key);
-            // That a lease ends soon says nothing about its disk.
-            if !subject.is_empty() && kind != "lease_ends_soon" {
-                world.model().account(node.address).told.insert(subject.clone(), clock::now());
+            if let Some(at) = announced_for(world, kind, subject, what) {
+                let mut model = world.model();
+                let told = model.account(node.address).told.entry(subject.clone()).or_default();
+                *told = at.max(*told);
             }
         }
         self.backups.check(world, node).await;

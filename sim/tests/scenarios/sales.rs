@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use sublet_market::EndReason;
-use sublet_sim::{Power, RATE, sleep};
+use sublet_sim::{Power, RATE, now, sleep};
 
 use crate::{answering, rented, scenario};
 
@@ -56,6 +56,34 @@ fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
         buyer.order(sold, "close", Value::Null).await?;
         sleep(40).await;
         assert_eq!((world.lease(bought).end.unwrap().1, answering(world).len()), (EndReason::Closed, 1));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_warning_before_the_end_names_the_disk_only_where_it_is_not_kept() {
+    scenario(async |world| {
+        world.provider("ada", "settle_for_unknown = false").await?;
+        let reseller = world.reseller("ben").await?;
+        let options = json!({
+            "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string(), "duration": 300,
+        });
+        let (buyer, own) = rented(world, options.clone()).await?;
+        let resold = buyer.rent("db", options).await?;
+        world.until("the resale", 180, || world.lease(resold).started_at.is_some()).await?;
+        for (lease, is_deleted) in [(own, false), (resold, true)] {
+            sleep((world.lease(lease).funded_until - 30).saturating_sub(now())).await;
+            let all: Vec<Value> = buyer.node.get("conditions").await?;
+            let warning = all
+                .iter()
+                .find(|it| it["kind"] == "lease_ends_soon" && it["subject"] == json!(lease))
+                .unwrap();
+            assert_eq!(
+                warning["what"].to_string().contains("its disk is deleted then"),
+                is_deleted,
+                "{warning}"
+            );
+        }
         Ok(())
     });
 }
