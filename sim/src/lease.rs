@@ -23,6 +23,8 @@ pub struct Lease {
     pub started_at: Option<u64>,
     /// When its funds end.
     pub funded_until: u64,
+    /// Until when it was billed, once it has ended. A close bills the Market's notice ahead.
+    pub(crate) billed_until: u64,
     /// When and how it ended.
     pub end: Option<(u64, EndReason)>,
     /// What it has taken from the buyer's balance, less refunds and credits.

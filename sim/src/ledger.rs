@@ -105,6 +105,7 @@ impl Ledger {
                 let (lease, reason) =
                     (self.leases.get_mut(&it.id)?, EndReason::ALL[usize::from(it.reason) - 1]);
                 lease.end = Some((self.now, reason));
+                lease.billed_until = it.endedAt.into();
                 lease.cost += it.penalty.to::<i128>() - it.refunded.to::<i128>();
                 lease.income += (it.paidToProvider + it.bondToProvider).to::<i128>();
                 (it.id, reason.as_str())

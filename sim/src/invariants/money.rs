@@ -47,9 +47,11 @@ pub(super) fn check_spending(world: &World) {
             check("within_daily_budget", &what, rent, budget);
         }
         // A penalty is paid at once, out of rent that may have been planned for the next day.
-        let spent = automatic()
-            .filter(|(_, lease)| lease.buyer == *address)
-            .map(|(_, lease)| lease.spent(ledger.now));
+        let spent = automatic().filter(|(_, lease)| lease.buyer == *address).map(|(_, lease)| {
+            // A close just before midnight pays for seconds of the next day, whose budget they count in.
+            let tomorrow = lease.billed_until.saturating_sub((days.end() + 1) * DAY);
+            lease.spent(ledger.now) - i128::from(lease.rate) * i128::from(tomorrow)
+        });
         check("within_budget", &|| world.name_of(*address), spent.sum(), days.clone().map(|_| budget).sum());
     }
     for (name, deployment) in &model.deployments {

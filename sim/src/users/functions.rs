@@ -9,7 +9,11 @@ use sublet_network::routes::Routes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{act, buyer::Buyer, merged, pool_machine};
-use crate::{clock::sleep, dice, history, world::World};
+use crate::{
+    clock::sleep,
+    dice, history,
+    world::{RATE, World},
+};
 
 /// What the ingress's proxy does with a request.
 async fn fake_proxy(routes: &Routes, host: &str, seconds: u64) -> anyhow::Result<String> {
@@ -73,7 +77,10 @@ impl Buyer<'_> {
             _ => {
                 let scaling = json!({ "concurrency": 2, "idle": dice::between(10..=200), "hold": 90 });
                 let options = json!({ "scaling": scaling, "command": [if dice::chance(90) { "serve" } else { "typo" }, "v1"] });
-                self.deploy_function(&name, dice::between(1_000..=2_500), options).await?
+                // A lower budget than before might be less than what is spent already.
+                let earlier = self.world.model().deployments.get(&name).and_then(|it| it.budget);
+                let earlier = u64::try_from(earlier.unwrap_or_default() / i128::from(RATE))?;
+                self.deploy_function(&name, dice::between(1_000..=2_500).max(earlier), options).await?
             }
         };
         join_all((0..dice::between(1..=6)).map(|_| self.world.call(&url, dice::between(0..=20)))).await;
