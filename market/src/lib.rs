@@ -56,6 +56,7 @@ pub mod on_failure;
 pub mod orders;
 pub mod ports;
 pub mod pricing;
+pub mod rate_card;
 pub mod relay;
 pub mod reserved;
 pub mod resources;
