@@ -17,7 +17,7 @@ use sublet_market::{Access, Manifest, Resources, Spec};
 use crate::{
     AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder, Owner,
     adapter::connect_ssh,
-    backend::{Backend, Capabilities, KeptDisks},
+    backend::{Backend, Capabilities, Flow, FlowGap, FlowLog, KeptDisks},
     conformance::OWNER,
     support::check_not_confidential,
 };
@@ -41,6 +41,8 @@ struct Host {
     fail_provision: VecDeque<AdapterError>,
     fail_check: Option<AdapterError>,
     allows_confidential: bool,
+    flows: Vec<Flow>,
+    flow_gaps: Vec<FlowGap>,
 }
 
 #[derive(Debug)]
@@ -66,6 +68,8 @@ impl FakeHost {
             fail_provision: VecDeque::new(),
             fail_check: None,
             allows_confidential: false,
+            flows: Vec::new(),
+            flow_gaps: Vec::new(),
         };
         Self { inner: Arc::new(Mutex::new(host)) }
     }
@@ -91,6 +95,16 @@ impl FakeHost {
     /// Accepts manifests with a launch document from now on. Their machines are like any other, and have no agent.
     pub fn allow_confidential(&self) {
         self.lock().allows_confidential = true;
+    }
+
+    /// Records that a machine has contacted something.
+    pub fn add_flow(&self, flow: Flow) {
+        self.lock().flows.push(flow);
+    }
+
+    /// Records that entries were dropped.
+    pub fn add_flow_gap(&self, gap: FlowGap) {
+        self.lock().flow_gaps.push(gap);
     }
 
     /// How many times a machine was started (again).
@@ -247,7 +261,7 @@ impl Backend for FakeAdapter {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        Capabilities { kept_disks: Some(self), ..Capabilities::default() }
+        Capabilities { kept_disks: Some(self), flow_log: Some(self), ..Capabilities::default() }
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
@@ -319,6 +333,17 @@ impl Backend for FakeAdapter {
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         connect_ssh(self.describe(lease).await?, lease, port).await
+    }
+}
+
+#[async_trait]
+impl FlowLog for FakeAdapter {
+    async fn take_flows(&self) -> Result<Vec<Flow>, AdapterError> {
+        Ok(std::mem::take(&mut self.host.lock().flows))
+    }
+
+    fn take_flow_gaps(&self) -> Vec<FlowGap> {
+        std::mem::take(&mut self.host.lock().flow_gaps)
     }
 }
 

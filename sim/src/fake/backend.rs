@@ -7,7 +7,10 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::{
     AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder,
-    backend::{Backend, Capabilities, Isolation, KeptDisks, Meter, PortChanges, Snapshots, Watchdog},
+    backend::{
+        Backend, Capabilities, Flow, FlowGap, FlowLog, Isolation, KeptDisks, Meter, PortChanges, Snapshots,
+        Watchdog,
+    },
     support::{HostKey, check_room},
 };
 use sublet_attestation::agent;
@@ -151,6 +154,7 @@ impl Backend for FakeBackend {
 
     fn capabilities(&self) -> Capabilities<'_> {
         let mut can = Capabilities::default();
+        can.flow_log = Some(self);
         can.isolation = Some(self);
         can.kept_disks = Some(self);
         can.meter = Some(self);
@@ -276,6 +280,17 @@ impl Backend for FakeBackend {
         // Only machines that migrated here have one.
         let _ = std::fs::remove_file(self.folder.join(lease.to_string()));
         Ok(())
+    }
+}
+
+#[async_trait]
+impl FlowLog for FakeBackend {
+    async fn take_flows(&self) -> Result<Vec<Flow>, AdapterError> {
+        Ok(self.machines.lock().flows.remove(&self.host.number).unwrap_or_default())
+    }
+
+    fn take_flow_gaps(&self) -> Vec<FlowGap> {
+        self.machines.lock().flow_gaps.remove(&self.host.number).unwrap_or_default()
     }
 }
 

@@ -8,7 +8,10 @@ use std::{
 use alloy::primitives::B256;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use sublet_adapter::{InstanceState, LeaseOrder};
+use sublet_adapter::{
+    InstanceState, LeaseOrder,
+    backend::{Flow, FlowGap},
+};
 use sublet_attestation::{Sealed, SignedRecord, emulated::Platform};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
@@ -169,6 +172,10 @@ pub struct Machines {
     pub free_gib: BTreeMap<u8, u32>,
     /// The numbers of hosts that boot confidential machines under a debug policy.
     pub debugging: BTreeSet<u8>,
+    /// What machines have contacted and no node has taken yet, by their hosts' numbers.
+    pub flows: BTreeMap<u8, Vec<Flow>>,
+    /// Where such entries were dropped, by the same numbers.
+    pub flow_gaps: BTreeMap<u8, Vec<FlowGap>>,
     /// By deployment.
     pub(crate) loads: BTreeMap<String, u64>,
     /// What they do with tasks.

@@ -5,6 +5,7 @@ use sublet_market::traits::{LIVE, TAKES_BUILDS};
 use super::{
     access::{Isolation, PortChanges, SerialConsole, Udp},
     disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots, Storage},
+    flows::FlowLog,
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
     metering::{BulkMeter, Meter},
     selling::{Catalog, Diagnostics, ImageRevisions},
@@ -49,6 +50,7 @@ capabilities! {
     isolation: Isolation, "cannot cut a machine off", "change its network where it runs, or end the lease";
     meter: Meter, "does not count what machines use", "look at the console of the cloud that runs it";
     bulk_meter: BulkMeter, "cannot read all counters at once", USE_ANOTHER;
+    flow_log: FlowLog, "does not record what machines contact", "look at the flow logs of its network";
     snapshots: Snapshots, "keeps no snapshots", "copy what matters out of the machine";
     snapshot_transfer: SnapshotTransfer, "neither hands over nor takes in snapshots",
         "copy what matters with `sublet lease cp`";

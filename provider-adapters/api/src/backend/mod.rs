@@ -6,6 +6,7 @@
 mod access;
 mod capabilities;
 mod disks;
+mod flows;
 mod lifecycle;
 mod metering;
 mod selling;
@@ -20,6 +21,7 @@ pub use self::{
     access::{Isolation, PortChanges, SerialConsole, Udp},
     capabilities::Capabilities,
     disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots, Storage},
+    flows::{Flow, FlowGap, FlowLog},
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
     metering::{BulkMeter, Meter},
     selling::{Catalog, Diagnostics, ImageRevisions},
