@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   a provider    ── Maintenance ▶ the buyer       the machine may be down for a while
+//!                 ── Window ─────▶                 the same at a time in the future, or no longer
 //!                 ── Isolation ──▶                 the machine is cut off from the network, or no longer
 //!   the buyer     ── Image ──────▶ its provider    before a bid for a migration: the machine's build of its image
 //!                 ── Stopped ────▶                 the machine is down by its buyer's wish
@@ -28,7 +29,7 @@ use crate::{
     MoveOrder, Offer, Signed, SignedCall, Voucher,
     function::{Load, ReplicaSet},
     interruptible::SignedConsent,
-    maintenance::MaintenanceNotice,
+    maintenance::{MaintenanceNotice, WindowNotice},
     ports::PortChange,
     relay::{Direction, RelayQuote, SignedRelay},
     route::{Route, RouteStatus},
@@ -142,6 +143,9 @@ pub enum Inquiry {
         /// The domain that both serve.
         domain: String,
     },
+    /// To the buyer, by its provider: the next maintenance window. The answer is [`Reply::Noted`] if the buyer waits it out, and
+    /// [`Reply::Refused`] if it does not. A node of 0.2.0 closes the stream.
+    Window(WindowNotice),
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.

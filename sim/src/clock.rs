@@ -34,6 +34,11 @@ pub(crate) fn tick() {
     ELAPSED.set(elapsed() + TICK);
 }
 
+/// Lets so many seconds pass in which nothing runs and no block is made. Simulating a day would take minutes.
+pub(crate) fn skip(seconds: u64) {
+    ELAPSED.set(elapsed() + Duration::from_secs(seconds));
+}
+
 /// Unix seconds.
 pub fn now() -> u64 {
     start() + elapsed().as_secs()

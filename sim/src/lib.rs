@@ -27,6 +27,7 @@ mod invariants;
 mod large_job;
 mod lease;
 mod ledger;
+mod maintenance;
 mod market;
 mod model;
 mod node;

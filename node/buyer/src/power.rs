@@ -199,7 +199,7 @@ impl Buyer {
         } else {
             0
         };
-        let until = purchase.downtimes.until().max(purchase.maintenance.until).max(migrating);
+        let until = purchase.downtimes.until().max(purchase.maintenance.ends(self.core.now())).max(migrating);
         let until = until.min(known.view.funded_until.into());
         Ok(Some(StopNotice {
             lease,

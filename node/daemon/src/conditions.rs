@@ -4,6 +4,7 @@ mod addresses;
 mod application_host;
 mod causes;
 mod fees;
+mod maintenance;
 mod relaying;
 mod rented;
 mod selling;
@@ -31,7 +32,7 @@ use crate::{http::leases::Records, notices, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 19] = [
+pub(crate) const QUIET: [&str; 20] = [
     "asks_declined",
     "copies_changing",
     "deployment_changing",
@@ -44,6 +45,7 @@ pub(crate) const QUIET: [&str; 19] = [
     "machine_reclaiming",
     "machine_remade",
     "machine_stopped",
+    "maintenance_scheduled",
     "node_passive",
     "offer_short",
     "offer_waiting",
@@ -92,9 +94,8 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     let what =
         state.services.uptime.deposit_trouble().map(|why| format!("no uptime promise is checked: {why}"));
     all.extend(warning("uptime_unchecked", what, "add tokens or gas: sublet wallet balance"));
-    if state.provider.as_ref().map(|provider| provider.is_draining()).transpose()? == Some(true) {
-        let what = "this host is drained, and sells nothing";
-        all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
+    if let Some(provider) = &state.provider {
+        all.extend(maintenance::of_host(&state.core, provider)?);
     }
     all.extend(state.deployments.all()?.iter().filter(|it| !it.deployment.is_pool).filter_map(of_deployment));
     all.extend(state.functions.all()?.into_iter().filter_map(of_function));
@@ -152,6 +153,7 @@ pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
         if let Some(purchase) = store.get::<Purchase>(key)? {
             all.extend(of_purchase(records, lease, &purchase));
             all.extend(running_notice(records, &purchase)?);
+            all.extend(maintenance::of_lease(store, &purchase, lease, records.now)?);
         }
         // A buyer chooses its machine's name; its provider is told the id.
         let id: String = lease.id.to_string().chars().take(10).collect();
@@ -234,7 +236,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
     if purchase.ending.is_none() {
         let down = records.services.and_then(|services| services.buyer.machine_warning(id));
         if is_announced {
-            let until = time(purchase.maintenance.until);
+            let until = time(purchase.maintenance.ends(now));
             let (severity, state) =
                 if down.is_some() { (Severity::Warning, "is") } else { (Severity::Note, "may be") };
             add(

@@ -4,13 +4,13 @@ use std::{collections::HashMap, sync::Arc};
 
 use alloy_primitives::B256;
 use sublet_core::EngineError;
-use sublet_market::{AccessState, Decline, MoveProgress, SignedCall, Usage};
+use sublet_market::{AccessState, Decline, MoveProgress, SignedCall, Usage, maintenance::Window};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Provider,
     commitments::Commitments,
-    drain::is_draining,
+    drain::{is_draining, schedule::ScheduleError},
     hooks::Readings as _,
     policy::Pause,
     reclaim::{self, Interruptible},
@@ -96,6 +96,33 @@ impl Provider {
     /// Sells nothing from now on, and asks the buyers to go; or sells again.
     pub fn set_draining(&self, draining: bool) -> Result<(), EngineError> {
         self.drain.set(draining, self.offers.recheck())
+    }
+
+    /// Announces a maintenance window that was ordered at the chain time `now`. With `force`, also one that buyers do not wait
+    /// out or that reservations reach into.
+    ///
+    /// # Errors
+    /// Another one is scheduled, or this one is out of bounds.
+    pub async fn schedule_maintenance(
+        &self,
+        window: Window,
+        force: bool,
+        now: u64,
+    ) -> Result<(), EngineError> {
+        if !force && let Some(series) = self.reserved_in(window).await?.first().copied() {
+            return Err(EngineError::input(ScheduleError::Reserved { series }));
+        }
+        self.drain.windows.add(window, force, now)
+    }
+
+    /// The numbers of this node's series of reservations that owe hours in a window.
+    pub async fn reserved_in(&self, window: Window) -> Result<Vec<u32>, EngineError> {
+        let overlaps = |one: &&Issued| {
+            one.units_owed > 0
+                && one.series.terms.start < window.until
+                && window.from < one.series.terms.end()
+        };
+        Ok(self.set_aside.issued().await?.iter().filter(overlaps).map(|one| one.series.number).collect())
     }
 
     /// What this node has promised beside those leases.

@@ -21,6 +21,7 @@ use sublet_store::{ChainLease, Promise, Store, StoreError};
 use super::{
     commitments::Commitments,
     declines::{busy, decline},
+    drain::schedule::Schedule,
 };
 
 /// The disks that the adapter keeps.
@@ -98,7 +99,9 @@ impl Disks {
     fn is_in_grace(&self, lease: B256, now: u64) -> Result<bool, EngineError> {
         let Some(lease) = self.store.find::<ChainLease>(lease.as_slice())? else { return Ok(false) };
         // One that is not over on chain may still be read again.
-        Ok(lease.end.is_none_or(|end| now < end.at.saturating_add(self.keep_for.as_secs())))
+        let Some(end) = lease.end else { return Ok(true) };
+        let from = Schedule::read(&self.store)?.retention_from(end.at);
+        Ok(now < from.saturating_add(self.keep_for.as_secs()))
     }
 
     /// The disk to remove where the host has no space left for anything new.

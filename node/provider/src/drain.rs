@@ -4,6 +4,8 @@
 //! The buyer's node does it, not this one: it has the money, chooses whom it trusts, and pays nobody twice over.
 
 mod maintenance;
+pub(crate) mod schedule;
+pub(crate) mod windows;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -16,6 +18,7 @@ use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Promise, Store};
 use tokio_util::sync::CancellationToken;
 
+use self::windows::{Answer, Windows};
 use super::{promises, recheck::Recheck};
 
 /// What the store calls it: a node that is started again goes on selling nothing.
@@ -50,13 +53,19 @@ fn prospect(promise: &Promise, answer: Option<&MoveAnswer>) -> (bool, String) {
     }
 }
 
-/// Whether this host is to be empty.
+/// Whether this host is to be empty, by its operator's order or for a maintenance window.
 pub(super) fn is_draining(store: &Store) -> Result<bool, EngineError> {
+    Ok(is_ordered(store)? || windows::is_draining(store)?)
+}
+
+fn is_ordered(store: &Store) -> Result<bool, EngineError> {
     Ok(store.meta(DRAINING)?.unwrap_or_default())
 }
 
 /// Asks the buyers' nodes to leave, and keeps their answers.
 pub struct Drain {
+    /// Maintenance that is scheduled ahead.
+    pub windows: Arc<Windows>,
     core: Arc<Core>,
     home: Home,
     /// Apart: a node that does not answer holds up nothing else of its lease.
@@ -69,6 +78,7 @@ pub struct Drain {
 impl Drain {
     pub(super) fn new(core: &Arc<Core>, home: &Home, stop: CancellationToken) -> Arc<Self> {
         Arc::new(Self {
+            windows: Windows::new(core, home, stop.clone()),
             core: Arc::clone(core),
             home: home.clone(),
             asking: Jobs::new(stop),
@@ -88,9 +98,18 @@ impl Drain {
         Ok(())
     }
 
+    /// Whether the operator has drained this host, whatever is scheduled.
+    pub fn is_ordered(&self) -> Result<bool, EngineError> {
+        is_ordered(&self.core.store)
+    }
+
     /// The leases whose machines are here still.
     pub fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
         let mut remaining = Vec::new();
+        let now = self.core.now();
+        let window = schedule::Schedule::read(&self.core.store)?.pending(now).filter(|it| it.contains(now));
+        let affected = if window.is_some() { self.windows.affected()? } else { Vec::new() };
+        let waits_out = |id| affected.iter().any(|it| it.lease.id == id && it.answer == Some(Answer::Waits));
         for promise in self.core.store.all::<Promise>()?.iter().filter(|promise| promise.holds_capacity()) {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
             if lease.as_ref().is_some_and(|lease| lease.view.state == LeaseState::Ended) {
@@ -99,7 +118,8 @@ impl Drain {
             let (leaves, state) = prospect(promise, self.answers.lock().get(&promise.id));
             let paid_until = lease.map_or(0, |lease| lease.view.funded_until.into());
             let notice = self.notices.lock().get(&promise.id).copied();
-            let waits_until = notice.filter(|until| *until > self.core.now()).unwrap_or_default();
+            let notice = notice.max(window.filter(|_| waits_out(promise.id)).map(|it| it.until));
+            let waits_until = notice.filter(|until| *until > now).unwrap_or_default();
             remaining.push(Remaining { lease: promise.id, paid_until, leaves, state, waits_until });
         }
         let us = self.core.account.maker();
@@ -120,12 +140,26 @@ impl Drain {
         Ok(remaining)
     }
 
-    /// Asks for the machines to be moved. `open` are the open promises.
+    /// Announces the maintenance window, and asks for the machines to be moved. `open` are the open promises.
     pub(super) fn ask_buyers(self: &Arc<Self>, open: &[Promise]) -> Result<(), EngineError> {
+        self.windows.reconcile(open)?;
         if !is_draining(&self.core.store)? {
+            self.answers.lock().clear();
             return Ok(());
         }
+        // A buyer that waits out the window moves its machine by itself, and a lease that ends before it need not move.
+        let unprepared = if self.is_ordered()? { None } else { Some(self.windows.affected()?) };
+        let is_asked = |id| {
+            unprepared
+                .as_ref()
+                .is_none_or(|all| all.iter().any(|it| it.lease.id == id && it.answer != Some(Answer::Waits)))
+        };
         for promise in open {
+            if !is_asked(promise.id) {
+                let why = "it ends before the window, or its buyer's node decides when it moves";
+                self.answers.lock().insert(promise.id, MoveAnswer::NotNow(why.to_owned()));
+                continue;
+            }
             if promise.phase != ProviderPhase::Leased || promise.departure.is_some() {
                 continue;
             }

@@ -24,7 +24,10 @@ row!(Purchase, "purchases", |row| row.id.to_vec(), purchase_keys, open_keys);
 fn purchase_keys(purchase: &Purchase) -> Vec<IndexKey> {
     let predecessors = [purchase.continues, purchase.manifest.migrate_from, purchase.manifest.disk_of];
     let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
-    keys.chain(purchase.disk_retention().map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
+    // The disk of a lease that ends near a maintenance window outlasts that.
+    let held = purchase.maintenance.window.map_or(0, |window| window.disk_hold().seconds());
+    let retention = purchase.disk_retention().map(|seconds| seconds.saturating_add(held));
+    keys.chain(retention.map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
         .chain(purchase.policy.labels.get(TOKEN_LABEL).map(|token| IndexKey::id(BY_TOKEN, keccak256(token))))
         .collect()
 }

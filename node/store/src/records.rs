@@ -107,7 +107,7 @@ impl Promise {
 
     /// How large its machine is.
     pub fn machine(&self) -> Resources {
-        let unit = self.offer.order.unit;
+        let unit = self.offer.order.unit_for(&self.spec);
         // Checked when the ask was answered: the product fits.
         unit.checked_mul(self.spec.units).unwrap_or(unit)
     }
@@ -316,6 +316,11 @@ impl Purchase {
         sublet_market::interruptible::notice_of(&self.offer.as_ref()?.order.traits)
     }
 
+    /// The unit that its provider has sold, which may be larger than the one that was asked for.
+    pub fn sold_unit(&self) -> Option<Resources> {
+        Some(self.offer.as_ref()?.order.unit_for(&self.spec))
+    }
+
     /// Whether this end was the provider's, after a notice. The Market records it as the buyer's close, like one that was sent
     /// without this node.
     pub fn was_reclaimed(&self, end: &LeaseEnd) -> bool {
@@ -387,7 +392,9 @@ impl Purchase {
     /// Until when its provider keeps the disk of a lease that has run and ended, Unix seconds of chain time.
     pub fn disk_kept_until(&self, lease: &ChainLease) -> Option<u64> {
         let seconds = self.disk_retention()?;
-        lease.started_at().and(lease.end.as_ref()).map(|end| end.at.saturating_add(seconds))
+        let ended_at = lease.started_at().and(lease.end.as_ref())?.at;
+        let from = self.maintenance.window.map_or(ended_at, |window| window.retention_from(ended_at));
+        Some(from.saturating_add(seconds))
     }
 
     /// What messages call its machine: its name, or the first digits of the lease's id.

@@ -5,6 +5,7 @@ use sublet_infra::quote::{QuoteInfo, QuoteRequest};
 
 use super::declare::endpoints;
 use crate::{
+    demand::{Demand, DemandWanted},
     extras::{FullBid, FullBidCheck, FullDrain, FullPoints},
     pricing::PriceFeedInfo,
     providers::ProviderProfile,
@@ -58,7 +59,7 @@ endpoints! {
     post_offer(): POST "/v1/offers", needs Trade, body PostOffer => Json OfferInfo;
 
     /// Change an offer's price, its policy, or how many units there are
-    /// - request: `{"price_per_second":"…","units":2,"policy":{…}}`, or some of these fields
+    /// - request: `{"price_per_second":"…","units":2,"policy":{…},"rates":{…}}`, or some of these fields
     /// - response: Offer. Buyers who were quoted an old fixed price in tokens can still get it for some minutes
     /// - command: `sublet offer change`
     change_offer(series: &str): POST "/v1/offers/{series}", needs Trade, body ChangeOffer => Json OfferInfo;
@@ -80,6 +81,12 @@ endpoints! {
     /// - command: the web console
     selling(): GET "/v1/provider", needs Read => Json Selling;
 
+    /// Recent bids by size and price: won, lost on price, or unfit and why
+    /// - request: `?last=86400`: only the bids of so many last seconds
+    /// - response: `{"since","outcomes","sizes","unfit","advice"}`, of the last 2,000 bids that this node has seen
+    /// - command: `sublet provider demand`
+    demand(): GET "/v1/provider/demand", needs Read, query DemandWanted => Json Demand;
+
     /// Whether this host is to be empty, and which machines are left
     /// - response: `{"draining":true,"machines":[{"lease":"0x…","paid_until":…,"leaves":false,"state":"it stays:
     ///   …"}],"waits_until":{"0x…":…},"obligations":[{"kind","what","needs_node"}]}`: whether the host is draining, which
@@ -88,7 +95,7 @@ endpoints! {
     drain(): GET "/v1/provider/drain", needs Read => Json FullDrain as Drain;
 
     /// Sell nothing more, and ask buyers to take their machines elsewhere
-    /// - response: the same; the node stops selling and [asks buyers to migrate](../providing/linux-host.md#draining-the-host)
+    /// - response: the same; the node stops selling and [asks buyers to migrate](../providing/maintenance.md#draining-the-host)
     /// - command: `sublet provider drain`
     start_drain(): POST "/v1/provider/drain", needs Trade => Json FullDrain as Drain;
 

@@ -63,6 +63,7 @@ pub(super) async fn begin(State(state): State<ApiState>) -> Reply<FullDrain> {
 }
 
 pub(super) async fn end(State(state): State<ApiState>) -> Reply<FullDrain> {
+    state.require_provider()?.drain.windows.resume()?;
     state.require_provider()?.set_draining(false)?;
     state.require_provider()?.drain.announce_maintenance(false)?;
     show(State(state)).await

@@ -1,6 +1,8 @@
 //! The buyer's side of interruptible leases: it watches the chain for their notices, and moves what it can in time.
+//! [`windows`] does the same before a provider's maintenance.
 
 pub(crate) mod hooks;
+pub mod windows;
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -39,10 +41,8 @@ pub async fn run(services: Arc<Services>, stop: CancellationToken) {
     let jobs = Jobs::new(stop.clone());
     let notices =
         Notices { services: &services, jobs: &jobs, handled: HashSet::new(), read_at: Instant::now() };
-    Runner::every(READ_EVERY, &stop)
-        .draining(&jobs)
-        .run("the notices of interruptible leases", notices)
-        .await;
+    let runner = Runner::every(READ_EVERY, &stop).draining(&jobs);
+    tokio::join!(runner.run("the notices of interruptible leases", notices), windows::run(&services, &stop));
 }
 
 fn pause_at_rest(core: &Core) -> Duration {

@@ -48,6 +48,7 @@ impl Migrations {
     ) {
         let as_buyer = match &inquiry {
             Inquiry::Maintenance(notice) => Some(self.buyer.notices.take_notice(node, notice)),
+            Inquiry::Window(notice) => Some(self.buyer.notices.take_window(node, notice)),
             Inquiry::Isolation { lease, isolated } => {
                 Some(self.buyer.notices.take_isolation(node, *lease, *isolated))
             }

@@ -106,6 +106,7 @@ impl Issuer {
     /// Sets the capacity aside, locks the bond out of the wallet, and puts the series on sale. Returns its number.
     pub async fn issue(&self, new: NewSeries) -> Result<u32, EngineError> {
         let terms = self.terms_of(new).await?;
+        self.provider.drain.windows.require_outside(terms.start, terms.end())?;
         let _turn = self.wallet.turn().await;
         crate::require_funds(&self.core, terms.total_bond()).await?;
         let sent = self

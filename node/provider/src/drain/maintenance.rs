@@ -8,7 +8,7 @@ use sublet_market::{
 };
 use sublet_store::{Promise, Reclaimable};
 
-use super::Drain;
+use super::{Drain, windows};
 
 /// The store's key of whether the operator has announced maintenance.
 const ANNOUNCED: &str = "maintenance_announced";
@@ -24,7 +24,9 @@ impl Drain {
         // A machine that is being taken back will not return.
         let is_reclaimed =
             self.core.store.get::<Reclaimable>(promise.id.as_slice())?.is_some_and(|one| one.is_wanted);
-        let is_announced = self.core.store.meta::<bool>(ANNOUNCED)?.unwrap_or_default() && !is_reclaimed;
+        let store = &self.core.store;
+        let comes_back = store.meta::<bool>(ANNOUNCED)?.unwrap_or_default() || windows::is_draining(store)?;
+        let is_announced = comes_back && !is_reclaimed;
         let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
             return Ok(None);
         };

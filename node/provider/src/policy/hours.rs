@@ -1,17 +1,19 @@
 //! Timetables: no lease outlasts its window. It is too short for that, or it is interruptible and reclaimed in time.
+//! Nor does a new lease last into scheduled maintenance.
 
 use std::time::Duration;
 
 use sublet_core::EngineError;
 use sublet_market::{
     availability::idle::Activity, interruptible::notice_of, limits::MAX_SETTLE_AHEAD_SECONDS,
+    maintenance::Window,
 };
 use sublet_runtime::Runner;
 use sublet_store::OfferTemplate;
 use tokio_util::sync::CancellationToken;
 
 use super::{Pause, Policies, PolicyError};
-use crate::reclaim;
+use crate::{drain::schedule::Schedule, reclaim};
 
 /// How often offers are checked for machines to reclaim.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -34,6 +36,21 @@ impl Policies {
             return Ok(change);
         }
         Err(Pause::Closed { opens_in: change.unwrap_or(now).saturating_sub(now) })
+    }
+
+    /// The maintenance that is scheduled or under way. A store that cannot be read sells nothing anyway.
+    fn maintenance(&self) -> Option<Window> {
+        Schedule::read(&self.core.store).ok()?.pending(self.core.now())
+    }
+
+    /// Pauses an offer whose shortest lease would last into maintenance. The drain before that withdraws all offers.
+    pub(super) fn before_maintenance(&self, template: &OfferTemplate) -> Option<Pause> {
+        let now = self.core.now();
+        let window = self.maintenance().filter(|window| now < window.drains_at())?;
+        let needed = start_within(template)
+            .saturating_add(template.terms.min_duration.into())
+            .saturating_add(self.config.offer_lifetime.as_secs());
+        (window.from.saturating_sub(now) < needed).then_some(Pause::Maintenance)
     }
 
     /// The seconds that a window must have left for one more lease to be offered.
@@ -64,13 +81,15 @@ impl Policies {
         }
     }
 
-    /// The longest lease that ends within the window if it is asked for at `asked_at`; `None` if there is no such limit.
+    /// The longest lease that ends within the window and before maintenance, if it is asked for at `asked_at`; `None` if there is
+    /// no such limit.
     pub(super) fn longest_lease(
         &self,
         template: &OfferTemplate,
         asked_at: u64,
     ) -> Result<Option<u32>, Pause> {
         let closes_at = self.closes_at(template)?.filter(|_| notice_of(&template.terms.traits).is_none());
+        let closes_at = closes_at.into_iter().chain(self.maintenance().map(|window| window.from)).min();
         let starts_by = asked_at.saturating_add(start_within(template));
         Ok(closes_at.map(|at| u32::try_from(at.saturating_sub(starts_by)).unwrap_or(u32::MAX)))
     }

@@ -125,11 +125,13 @@ impl Policies {
         self.price_of(template)
             .err()
             .or_else(|| self.outside_hours(template))
+            .or_else(|| self.before_maintenance(template))
             .or_else(|| self.not_idle(template))
     }
 
     pub(super) fn pauses(&self) -> Result<HashMap<u64, Pause>, EngineError> {
-        Ok(self.with_policies()?.iter().filter_map(|one| Some((one.series, self.pause_of(one)?))).collect())
+        let templates = self.core.store.all_where(|template: &OfferTemplate| !template.cancelled)?;
+        Ok(templates.iter().filter_map(|one| Some((one.series, self.pause_of(one)?))).collect())
     }
 
     /// Sets the price and the longest lease of a version that can be asked for until `valid_until`.

@@ -22,6 +22,8 @@ pub enum Pause {
     Closed { opens_in: u64 },
     #[error("the timetable closes too soon for another lease")]
     Closing,
+    #[error("its shortest lease would last into the scheduled maintenance")]
+    Maintenance,
     #[error("the host is busy: its own load is {load_percent} %")]
     Busy { load_percent: u8 },
     #[error("the host has not been idle for long enough")]
@@ -40,6 +42,7 @@ impl Pause {
             Self::Feed(_) | Self::PriceTooLarge => "feed_invalid",
             Self::UnknownZone(_) => "unknown_time_zone",
             Self::Closed { .. } | Self::Closing => "outside_timetable",
+            Self::Maintenance => "maintenance",
             Self::Busy { .. } | Self::NotIdleYet => "host_not_idle",
         }
     }
@@ -49,7 +52,12 @@ impl Pause {
     pub fn is_planned(&self) -> bool {
         matches!(
             self,
-            Self::FeedPending | Self::Closed { .. } | Self::Closing | Self::Busy { .. } | Self::NotIdleYet
+            Self::FeedPending
+                | Self::Closed { .. }
+                | Self::Closing
+                | Self::Maintenance
+                | Self::Busy { .. }
+                | Self::NotIdleYet
         )
     }
 
@@ -76,6 +84,7 @@ impl Pause {
             Self::FeedPending
             | Self::Closed { .. }
             | Self::Closing
+            | Self::Maintenance
             | Self::Busy { .. }
             | Self::NotIdleYet => "wait: the offer returns by itself",
         }

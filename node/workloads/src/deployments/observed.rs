@@ -161,7 +161,8 @@ impl<'a> Observed<'a> {
         let ahead = now..now.saturating_add(extras.paid_ahead_of(&record.group).into());
         let funded_until =
             view.map(|view| u64::from(view.funded_until)).filter(|_| can_have_more && !is_coming);
-        let must_leave = record.asked_to_leave && (*is_pool || migrates || purchase.notice().is_some());
+        let will_stop = purchase.notice().is_some() || purchase.maintenance.window_ahead(now).is_some();
+        let must_leave = record.asked_to_leave && (*is_pool || migrates || will_stop);
         Seen {
             lease: record.lease,
             group: record.group.clone(),

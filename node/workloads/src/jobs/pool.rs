@@ -70,7 +70,7 @@ impl Pool {
             offers.retain(|it| {
                 !self.setbacks.is_resting(it.provider, time) && !scheduler.tally.avoids(it.provider)
             });
-            drain(scheduler, &leases, &mut renter, &offers);
+            drain(scheduler, &leases, &mut renter, &offers, time);
             scheduler.sweep(offers.iter().map(|it| it.provider).collect());
         })?;
         let problem = Box::pin(self.grow(&mut renter, &mut offers, leases.is_empty())).await;
@@ -234,7 +234,13 @@ fn task_seconds(scheduler: &Scheduler) -> u64 {
 }
 
 /// Gives no more tasks to machines that will stop, that cannot be paid for another one, or that a better offer should replace.
-fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, offers: &[Candidate]) {
+fn drain(
+    scheduler: &mut Scheduler,
+    leases: &[Lease],
+    renter: &mut Renter<'_>,
+    offers: &[Candidate],
+    time: u64,
+) {
     let up = || leases.iter().filter(|it| it.state == State::Up);
     let outdone = {
         let is_outdone = sizing::is_outdone(scheduler, offers);
@@ -254,7 +260,10 @@ fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, o
             let is_short =
                 worker.has_worked && !renter.reserve(lease, needed(worker)..next_at + mean / 1_000);
             worker.is_outdone |= outdone == Some(worker.lease);
-            worker.is_draining = has_notice(lease) || is_short || worker.is_outdone;
+            let window = lease.purchase.maintenance.window_ahead(time);
+            let is_cut_off =
+                worker.has_worked && window.is_some_and(|it| it.from < time + next_at + mean / 1_000);
+            worker.is_draining = has_notice(lease) || is_cut_off || is_short || worker.is_outdone;
         }
     }
 }

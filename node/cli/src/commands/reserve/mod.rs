@@ -3,7 +3,7 @@
 mod buy;
 mod issue;
 mod text;
-mod when;
+pub(super) mod when;
 
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};

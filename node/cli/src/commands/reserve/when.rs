@@ -12,13 +12,17 @@ pub(super) fn start(text: &str) -> anyhow::Result<u64> {
     start_after(text, wall::unix_seconds())
 }
 
+/// Unix seconds of a time in UTC, whose seconds or time of day may be left out.
+pub(crate) fn date(text: &str) -> Option<u64> {
+    ["", ":00", " 00:00:00"].into_iter().find_map(|rest| {
+        let text = format!("{}{rest}", text.trim().trim_end_matches('Z'));
+        Some(humantime::parse_rfc3339_weak(&text).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    })
+}
+
 fn start_after(text: &str, now: u64) -> anyhow::Result<u64> {
     let text = text.trim();
-    let date = ["", ":00", " 00:00:00"].into_iter().find_map(|rest| {
-        let time = humantime::parse_rfc3339_weak(&format!("{}{rest}", text.trim_end_matches('Z'))).ok()?;
-        Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
-    });
-    match (date, values::duration(text.trim_start_matches('+'))) {
+    match (date(text), values::duration(text.trim_start_matches('+'))) {
         (Some(time), _) if time < now => bail!("that time has passed: leave --from out to start now"),
         (Some(time), _) => Ok(time),
         (None, Ok(seconds)) => Ok(now + u64::from(seconds)),

@@ -46,6 +46,11 @@ fn interruptible_runs_as_typed() {
 }
 
 #[test]
+fn maintenance_runs_as_typed() {
+    run_page("docs/providing/maintenance.md").finish();
+}
+
+#[test]
 fn reservations_runs_as_typed() {
     run_page("docs/workloads/reservations.md").finish();
 }
