@@ -21,6 +21,9 @@ pub struct BidPolicy {
     pub require: Requirements,
     /// The minimum attested uptime of the provider's machines, in 1/10,000; 0 for none.
     pub min_uptime_bps: u16,
+    /// The minimum measured speed of one vCPU, as [`Speed::single`](sublet_market::speed::Speed::single); 0 for none.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub min_speed: u32,
     /// Whether resold machines are refused.
     pub no_sublet: bool,
     /// Whether offers are taken whose provider may take the machine back after a notice.
@@ -50,12 +53,18 @@ pub struct BidPolicy {
     pub withheld: Withheld,
 }
 
+/// Released nodes refuse a request with a field that they do not know.
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
 impl BidPolicy {
     /// Only the options that select providers; the others have their defaults.
     #[must_use]
     pub fn provider_criteria(&self) -> Self {
-        let Self { min_uptime_bps, no_sublet, interruptible, .. } = *self;
-        Self { require: self.require.clone(), min_uptime_bps, no_sublet, interruptible, ..Self::default() }
+        let Self { min_uptime_bps, min_speed, no_sublet, interruptible, .. } = *self;
+        let require = self.require.clone();
+        Self { require, min_uptime_bps, min_speed, no_sublet, interruptible, ..Self::default() }
     }
 
     /// Whether every provider that this policy accepts is accepted by `other` too.
@@ -63,6 +72,7 @@ impl BidPolicy {
     pub fn is_as_strict_as(&self, other: &Self) -> bool {
         let (own, theirs) = (&self.require, &other.require);
         self.min_uptime_bps >= other.min_uptime_bps
+            && self.min_speed >= other.min_speed
             && (self.no_sublet || !other.no_sublet)
             && (other.interruptible || !self.interruptible)
             && theirs.claims.iter().all(|claim| own.claims.contains(claim))

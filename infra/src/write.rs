@@ -271,6 +271,9 @@ fn provider_properties(policy: &BidPolicy) -> Vec<(&'static str, Out)> {
     if policy.min_uptime_bps > 0 {
         properties.push(("min_uptime", Out::Text(format!("{}%", Percent(policy.min_uptime_bps)))));
     }
+    if policy.min_speed > 0 {
+        properties.push(("min_speed", number(policy.min_speed)));
+    }
     if policy.no_sublet {
         properties.push(("no_sublet", number(true)));
     }

@@ -49,6 +49,12 @@ pub struct State {
     pub crash_at: Option<(String, u64)>,
     /// The processor load of the host's owner, in percent. It counts from the last reading on.
     pub load_percent: u64,
+    /// What a vCPU of its machines scores in the speed test. At 0 the test prints nothing.
+    pub speed: u64,
+    /// Whether its machines are busy with their owners' work during that test.
+    pub has_busy_guests: bool,
+    /// How often its machines have run that test.
+    pub speed_tests: u64,
     /// The RPC requests since the last random fault, by method.
     pub requests: BTreeMap<String, u64>,
     /// The last reading.

@@ -156,10 +156,11 @@ const AUDITOR: &str = "issuers: ['did:web:auditor.example']";
 
 #[test]
 fn provider_criteria_are_written_back_and_replace_no_machine() {
-    let text = with(&format!(", require: [tier=3], {AUDITOR}, min_uptime: 99.5%, no_sublet: true"), "");
+    let criteria = "min_uptime: 99.5%, min_speed: 400, no_sublet: true";
+    let text = with(&format!(", require: [tier=3], {AUDITOR}, {criteria}"), "");
     let Reading { template, extras, .. } = Reading::of(&text, &ReadOptions::default()).unwrap();
     let policy = extras.providers_of("web");
-    assert_eq!((policy.min_uptime_bps, policy.no_sublet), (9_950, true));
+    assert_eq!((policy.min_uptime_bps, policy.min_speed, policy.no_sublet), (9_950, 400, true));
     assert_eq!(policy.require.claims, ["tier=3".parse().unwrap()]);
     assert_eq!(policy.require.issuers, ["did:web:auditor.example".parse().unwrap()]);
     assert_eq!(Reading::of(&template.to_yaml_with(&extras), &ReadOptions::default()).unwrap().extras, extras);
@@ -175,6 +176,7 @@ fn a_wrong_provider_criterion_gets_one_error() {
         (AUDITOR, "no effect alone"),
         (&format!("require: [tier], {AUDITOR}"), "NAME=VALUE"),
         ("min_uptime: 101", "no percentage"),
+        ("min_speed: fast", "a whole number"),
         ("no_sublet: maybe", "true or false"),
     ] {
         let errors = Reading::of(&with(&format!(", {properties}"), ""), &ReadOptions::default()).unwrap_err();
@@ -191,6 +193,7 @@ fn more_claims_and_fewer_issuers_are_stricter() {
     let one = format!("require: [a=1], {AUDITOR}");
     for (strict, lax) in [
         ("min_uptime: 99", "min_uptime: 98.99"),
+        ("min_speed: 400", "min_speed: 399"),
         ("no_sublet: true", "no_sublet: false"),
         (&one, "require: []"),
         (&format!("require: [b=2, a=1], {AUDITOR}"), &one),

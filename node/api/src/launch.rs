@@ -100,6 +100,9 @@ pub struct MachineLaunch {
     /// Whether interruptible offers are taken too.
     #[serde(default)]
     pub interruptible: bool,
+    /// The minimum measured speed of one vCPU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_speed: Option<u32>,
 }
 
 /// What a launch consists of.

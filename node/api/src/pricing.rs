@@ -3,7 +3,9 @@
 use alloy_primitives::Address;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_market::{OfferTerms, offer_policy::OfferPolicy, pricing::DollarRate, text_number};
+use sublet_market::{
+    OfferTerms, offer_policy::OfferPolicy, pricing::DollarRate, rate_card::Rates, text_number,
+};
 
 use crate::{
     client::{ApiClient, ClientError},
@@ -31,7 +33,7 @@ pub struct PriceFeedInfo {
 /// `GET /v1/offers`, and the answers that post and change an offer.
 pub type FullOffer = Extended<OfferInfo, OfferExtras>;
 
-/// Of an [`OfferInfo`] of this node.
+/// Of an [`OfferInfo`]. Only this node's own offers have a policy.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct OfferExtras {
@@ -42,6 +44,9 @@ pub struct OfferExtras {
     /// Why that keeps it off the market now, in words. `refused` has the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<String>,
+    /// Its measured speed, if it states one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed: Option<crate::speed::OfferSpeed>,
 }
 
 /// The body of `POST /v1/offers`: [`PostOffer`](crate::types::PostOffer) with a policy.
@@ -79,6 +84,18 @@ pub struct OfferChange {
     /// Replaces the whole policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<OfferPolicy>,
+    /// Replaces the rate card's prices, or gives the offer a card.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rates: Option<Rates>,
+}
+
+/// Describes what only [`OfferChange`] has beyond its released body.
+#[derive(JsonSchema)]
+#[non_exhaustive]
+pub struct OfferChangeExtras {
+    /// Replaces the rate card's prices, or gives the offer a card. They set its price, unless a policy does: then they are
+    /// proportions.
+    pub rates: Option<schema::Rates>,
 }
 
 /// Describes what [`OfferRequest`] and [`OfferChange`] have beyond the released bodies.

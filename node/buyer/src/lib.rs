@@ -32,6 +32,7 @@ mod power;
 mod purchases;
 pub mod quoter;
 mod seek;
+mod speeds;
 mod steps;
 pub mod successor;
 #[cfg(test)]
@@ -69,6 +70,7 @@ pub use self::{
     ports::{NET_PORT, Ports, check_open},
     purchases::{Purchases, fetch_console, require_terms},
     seek::ask,
+    speeds::{Shortfalls, Speeds},
     trial::{Tried, try_unit},
     tunnel::{GatewayTunnels, GuestTunnels, Tunnels},
 };
@@ -115,6 +117,8 @@ pub struct Buyer {
     pub ports: Ports,
     /// Takes providers' notices.
     pub notices: Notices,
+    /// What machines have delivered of the speed that their offers state.
+    pub speeds: Arc<Speeds>,
     core: Arc<Core>,
     home: Home,
     is_passive: bool,
@@ -126,6 +130,8 @@ pub struct Buyer {
     jobs: Arc<Jobs>,
     /// Polls of machines run apart, so that none is given up while a transaction delays its poll.
     polls: Arc<Jobs>,
+    /// Speed tests delay neither, nor the node's shutdown.
+    speed_tests: Arc<Jobs>,
 }
 
 impl Buyer {
@@ -134,12 +140,14 @@ impl Buyer {
         core: Arc<Core>,
         home: Home,
         settings: &BuyerSettings,
-        hooks: Vec<Arc<dyn BuyerHook>>,
+        mut hooks: Vec<Arc<dyn BuyerHook>>,
         manager: Box<dyn Manager>,
         handovers: Box<dyn Handovers>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("buyer", Step::ALL.map(Step::as_str));
+        let speeds = Speeds::open(&core);
+        hooks.push(speeds.clone());
         let hooks = Hooks::from(hooks);
         let batches = Arc::<Batches>::default();
         let machines = Arc::new(Machines::new(settings.give_up_after));
@@ -157,7 +165,9 @@ impl Buyer {
             probes: Probes::default(),
             is_passive: home.passive_marker().exists(),
             jobs: Jobs::new(stop.clone()),
-            polls: Jobs::new(stop),
+            polls: Jobs::new(stop.clone()),
+            speed_tests: Jobs::new(stop),
+            speeds,
             purchases,
             candidates,
             funding,
@@ -247,6 +257,7 @@ impl Buyer {
         self.funding.warn_of_ends(&open);
         self.warn_of_machines();
         self.probes.probe_the_silent(&self.core, &self.polls);
+        self.speeds.check_new_machines(&open, &self.connections, &self.speed_tests);
         if !self.is_passive
             && let Err(error) = self.handovers.reconcile(self, &open)
         {

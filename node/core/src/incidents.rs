@@ -9,6 +9,8 @@ use crate::Core;
 pub const MACHINE_LOST: &str = "machine_lost";
 /// The provider gave a lease up.
 pub const MACHINE_DOWN: &str = "machine_down";
+/// A machine is far slower than its offer states.
+pub const MACHINE_SLOW: &str = "machine_slow";
 /// The provider of an interruptible lease has given notice.
 pub const MACHINE_INTERRUPTED: &str = "machine_interrupted";
 /// A machine did not start at the destination of its migration.

@@ -2,9 +2,12 @@
 //!
 //! A pass is stored under a key made of the backend's configuration, the image's revision and the machine's region. A change
 //! of any of them therefore causes a new trial, and a restart does not. Failures are kept in memory only.
+//!
+//! The trial machine also runs the speed test. Where that is due and no trial is, a machine boots only for it, while the offer sells.
 
 mod machine;
 mod regions;
+mod speeds;
 mod verdicts;
 
 use std::{
@@ -22,9 +25,12 @@ use sublet_adapter::{
 use sublet_base::home::Home;
 use sublet_core::{Core, EngineError};
 use sublet_market::{
-    OfferTerms, Resources, Traits,
+    Access, OfferTerms, Resources, Traits,
+    limits::MAX_TRAITS,
     manifest::{ANY_IMAGE, image_id},
+    rate_card::RATES,
     shard::regions_of,
+    speed::{Speed, is_speed_trait},
 };
 use sublet_runtime::{DRAIN_LIMIT, Runner};
 use sublet_store::{OfferTemplate, is_sublet};
@@ -33,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     machine::TrialMachine,
+    speeds::Measured,
     verdicts::{Cause, Failure, Verdict, Verdicts},
 };
 use super::hooks::ProviderHook;
@@ -67,6 +74,8 @@ pub(super) struct TrialBoots {
 #[derive(Default)]
 struct State {
     by_series: HashMap<u64, Verdicts>,
+    /// What each offer states.
+    speeds: HashMap<u64, Speed>,
     /// Trial machines that may exist, with their sizes.
     machines: HashMap<B256, Resources>,
     /// Whether those of an earlier process were looked for.
@@ -86,7 +95,10 @@ struct Subject<'a> {
 /// A trial that is due.
 struct Trial {
     series: u64,
-    key: B256,
+    /// Where a pass is stored; `None` if the image has passed, and the machine is only for the speed test.
+    key: Option<B256>,
+    /// Where the speed is stored, if its test is due.
+    speed_key: Option<String>,
     order: LeaseOrder,
     size: Resources,
 }
@@ -111,10 +123,15 @@ impl TrialBoots {
         self.state().by_series.get(&series).is_some_and(|verdicts| verdicts.withholds(image_id(image)))
     }
 
-    /// An offer's traits without the images that have not passed.
+    /// An offer's traits without the images that have not passed, and with its speed if there is room for that.
     pub(super) fn offered(&self, series: u64, traits: &Traits) -> Traits {
         let stays = |one: &&str| !one.strip_prefix("image=").is_some_and(|name| self.withholds(series, name));
-        Traits::new(traits.iter().filter(stays).map(str::to_owned)).unwrap_or_else(|_| traits.clone())
+        let kept = || traits.iter().filter(stays).filter(|one| !is_speed_trait(one)).map(str::to_owned);
+        // A rate card adds a trait later, and keeps one place free.
+        let reserved = if traits.value(RATES).is_some() { 2 } else { 0 };
+        let has_room = kept().count() + reserved < MAX_TRAITS;
+        let speed = self.state().speeds.get(&series).filter(|_| has_room).map(|speed| speed.to_trait());
+        Traits::new(kept().chain(speed)).unwrap_or_else(|_| traits.clone())
     }
 
     /// The offers that are held back, with the reasons.
@@ -143,6 +160,7 @@ impl TrialBoots {
     /// Renews the verdicts of all offers, and gives the first trial that is due and fits into `free`.
     async fn judge(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
         let mut by_series = HashMap::new();
+        let mut speeds = HashMap::new();
         let mut first = None;
         let mut revisions = HashMap::new();
         let backend = offer_traits(self.adapter.as_ref(), None);
@@ -176,9 +194,85 @@ impl TrialBoots {
             if verdicts.0.is_empty() && traits.contains(ANY_IMAGE) {
                 verdicts.0.insert(ANY_IMAGE.to_owned(), Verdict::NothingToTry);
             }
+            speeds.extend(self.speed_of(&places)?.map(|speed| (series, speed)));
         }
-        self.state().by_series = by_series;
+        let mut state = self.state();
+        state.by_series = by_series;
+        state.speeds = speeds;
         Ok(first)
+    }
+
+    /// The speed of the slowest region that has a result, as a lease may get any of them.
+    fn speed_of(&self, places: &[OfferTerms]) -> Result<Option<Speed>, EngineError> {
+        let mut all = Vec::new();
+        for terms in places {
+            let key = Measured::key(self.settings.configuration, terms);
+            all.extend(Measured::read(&self.core.store, &key)?.speed);
+        }
+        Ok(all.into_iter().min_by_key(|speed| speed.single))
+    }
+
+    /// Where the speed of these terms is stored, if its test is due. This node cannot log in to a confidential machine.
+    fn due_speed_key(&self, terms: &OfferTerms) -> Result<Option<String>, EngineError> {
+        let key = Measured::key(self.settings.configuration, terms);
+        let can_test = self.settings.logs_in && terms.traits.value("tee").is_none();
+        Ok((can_test && Measured::read(&self.core.store, &key)?.is_due(self.core.now())).then_some(key))
+    }
+
+    /// A machine for the speed test, which has more vCPUs than the unit where the offer and `room` allow that.
+    async fn order_for_test(
+        &self,
+        terms: &OfferTerms,
+        image: &str,
+        room: &Resources,
+    ) -> Result<LeaseOrder, EngineError> {
+        let maker = self.core.account.maker();
+        if let Some(wide) = speeds::widened(terms, room)
+            && let Ok(order) = self.machine().order(maker, &wide, image).await
+        {
+            return Ok(order);
+        }
+        self.machine().order(maker, terms, image).await
+    }
+
+    /// The first speed test that is due for an offer that sells. Its machine leaves room for one unit of the offer.
+    async fn next_speed_test(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
+        if self.state().stuck.is_some() {
+            return Ok(None);
+        }
+        let backend = offer_traits(self.adapter.as_ref(), None);
+        for OfferTemplate { series, terms, ware, .. } in self.templates()? {
+            let image = self.state().by_series.get(&series).and_then(Verdicts::first_passed);
+            // A cloud's machines with GPUs cost too much to boot one of each type.
+            let is_worth_it = terms.units > 0 && !(ware && terms.unit.gpus > 0);
+            let room = free.checked_sub(&terms.unit).filter(|room| is_worth_it && room.covers(&terms.unit));
+            let Some((image, room)) = image.zip(room) else { continue };
+            for terms in regions::split(&terms, &backend) {
+                let Some(speed_key) = self.due_speed_key(&terms)? else { continue };
+                let order = self.order_for_test(&terms, &image, &room).await.ok();
+                let size = order.as_ref().and_then(LeaseOrder::total).filter(|size| room.covers(size));
+                if let Some((order, size)) = order.zip(size) {
+                    return Ok(Some(Trial { series, key: None, speed_key: Some(speed_key), order, size }));
+                }
+                self.put_off(&speed_key)?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Counts a speed test as failed, until it has a result.
+    fn put_off(&self, speed_key: &str) -> Result<(), EngineError> {
+        let attempted = Measured::read(&self.core.store, speed_key)?.attempted(self.core.now());
+        Ok(self.core.store.put_meta(speed_key, &attempted)?)
+    }
+
+    async fn test_speed(&self, key: &str, trial: &Trial, access: &Access) -> Result<(), EngineError> {
+        if trial.key.is_some() {
+            self.put_off(key)?;
+        }
+        let speed = self.machine().measure(trial.order.lease, access, trial.size.vcpus).await?;
+        tracing::info!(%speed, "measured the speed of this host");
+        Ok(self.core.store.put_meta(key, &Measured::of(speed, self.core.now()))?)
     }
 
     /// An image must pass in each region that takes it, as a lease may get any of them.
@@ -217,18 +311,23 @@ impl TrialBoots {
             let waits = stuck.map_or(Verdict::NoRoom, Verdict::Postponed);
             return Ok((failure.map_or(waits, Verdict::Failed), None));
         }
-        let (untried, due) =
-            match (self.machine().order(self.core.account.maker(), terms, image).await, stuck) {
-                (Err(EngineError::Adapter(error)), _) => (Verdict::of_error(&error), None),
-                (Err(error), _) => (Verdict::Refused(error.to_string()), None),
-                (Ok(_), Some(why)) => (Verdict::Postponed(why), None),
-                (Ok(order), None) => {
-                    match order.unit.checked_mul(order.units).filter(|size| free.covers(size)) {
-                        Some(size) => (Verdict::Pending, Some(Trial { series, key, order, size })),
-                        None => (Verdict::NoRoom, None),
-                    }
+        let speed_key = self.due_speed_key(terms)?;
+        let order = match speed_key {
+            // A retry is of the plain unit, so that the larger machine cannot keep an image withheld.
+            Some(_) if failure.is_none() => self.order_for_test(terms, image, free).await,
+            _ => self.machine().order(self.core.account.maker(), terms, image).await,
+        };
+        let (untried, due) = match (order, stuck) {
+            (Err(EngineError::Adapter(error)), _) => (Verdict::of_error(&error), None),
+            (Err(error), _) => (Verdict::Refused(error.to_string()), None),
+            (Ok(_), Some(why)) => (Verdict::Postponed(why), None),
+            (Ok(order), None) => match order.total().filter(|size| free.covers(size)) {
+                Some(size) => {
+                    (Verdict::Pending, Some(Trial { series, key: Some(key), speed_key, order, size }))
                 }
-            };
+                None => (Verdict::NoRoom, None),
+            },
+        };
         // A retry does not hold back the offer's other images.
         Ok((failure.map_or(untried, Verdict::Failed), due))
     }
@@ -241,18 +340,36 @@ impl TrialBoots {
         self.state().by_series.get(&series)?.failure(image).filter(|failure| failure.key == key).cloned()
     }
 
-    async fn attempt(&self, Trial { series, key, order, size }: Trial) {
-        let image = &order.manifest.image;
-        let started = Instant::now();
+    /// Boots the machine and checks it. The speed test has no say in the outcome.
+    async fn boot_and_check(&self, trial: &Trial) -> Result<(), Cause> {
         let machine = self.machine();
-        tracing::info!(image, machine = %order.lease, "starting a trial boot");
-        let outcome = match machine.boot(&order).await {
-            Ok(access) => match machine.examine(&order).await {
-                Some(examined) => examined,
-                None if self.settings.logs_in => machine.log_in(order.lease, &access, &size).await,
-                None => Ok(()),
-            },
-            Err(why) => Err(why),
+        let access = machine.boot(&trial.order).await?;
+        if let Some(examined) = machine.examine(&trial.order).await {
+            return examined;
+        }
+        if self.settings.logs_in {
+            machine.log_in(trial.order.lease, &access, &trial.size).await?;
+        }
+        if let Some(key) = &trial.speed_key
+            && let Err(error) = self.test_speed(key, trial, &access).await
+        {
+            tracing::warn!(%error, "the speed test has failed: it is repeated later, and the offer sells meanwhile");
+        }
+        Ok(())
+    }
+
+    async fn attempt(&self, trial: Trial) {
+        let series = trial.series;
+        let image = &trial.order.manifest.image;
+        let started = Instant::now();
+        let purpose = if trial.key.is_some() { "a trial boot" } else { "a machine for the speed test" };
+        tracing::info!(image, machine = %trial.order.lease, "starting {purpose}");
+        let outcome = self.boot_and_check(&trial).await;
+        let Some(key) = trial.key else {
+            if let Err(why) = outcome {
+                tracing::warn!(image, %why, "the machine for the speed test has failed: the offer sells meanwhile");
+            }
+            return self.tidy().await;
         };
         let stored = outcome
             .and_then(|()| self.core.store.put_meta(&stored_as(key), &self.core.now()).map_err(Cause::fault));
@@ -327,11 +444,14 @@ impl TrialBoots {
         F: Future<Output = Result<Resources, EngineError>>,
     {
         self.tidy().await;
-        while let Some(trial) = self.judge(&room().await?).await? {
+        while let Some(trial) = self.next(&room().await?).await? {
             // In turn with the asks, which reserve the same capacity.
             let turn = self.core.ledger.lock().await;
             if !room().await?.covers(&trial.size) {
                 continue;
+            }
+            if let (None, Some(speed_key)) = (trial.key, &trial.speed_key) {
+                self.put_off(speed_key)?;
             }
             self.state().machines.insert(trial.order.lease, trial.size);
             drop(turn);
@@ -340,8 +460,17 @@ impl TrialBoots {
         Ok(())
     }
 
+    /// Trials come first, as offers wait for them.
+    async fn next(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
+        match self.judge(free).await? {
+            None => self.next_speed_test(free).await,
+            trial => Ok(trial),
+        }
+    }
+
     fn machine(&self) -> TrialMachine<'_> {
-        TrialMachine { adapter: &*self.adapter, hooks: &self.hooks, home: &self.settings.home }
+        let ssh = &*self.core.ssh;
+        TrialMachine { adapter: &*self.adapter, hooks: &self.hooks, home: &self.settings.home, ssh }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

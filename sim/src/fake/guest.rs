@@ -83,6 +83,10 @@ async fn serve(
             ((machine.host.number, machine.order.lease), machine.disk.map_or(0, |disk| disk.boots));
         return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
     }
+    if line.contains("sublet speed test") {
+        let output = test_speed(&machine, &line);
+        return stream.write_all(format!("{}\n{output}", machine.access.host_key).as_bytes()).await;
+    }
     if line.contains(COUNTERS) {
         return print_counters(stream, &machine, &all).await;
     }
@@ -142,6 +146,19 @@ async fn print_counters(
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     }
     Ok(())
+}
+
+/// What the speed test prints.
+fn test_speed(machine: &Machine, script: &str) -> String {
+    let mut host = machine.host.state();
+    host.speed_tests += 1;
+    let vcpus = script.rsplit_once("vcpus=").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+    let all = host.speed * vcpus.unwrap_or(1);
+    let ticks = if host.has_busy_guests { 200 } else { 100 };
+    match host.speed {
+        0 => String::new(),
+        single => format!("ticks 0 0\nsingle {single} 100\nall {all} 100\nticks {ticks} 100\ndisk 300 100\n"),
+    }
 }
 
 /// What the commands that nodes run would print. Other commands succeed silently.

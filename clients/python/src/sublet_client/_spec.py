@@ -27,6 +27,8 @@ class Spec:
     """What the offer must state, such as `net=internet`."""
     providers: Sequence[str] | None = None
     """The only accounts that may provide the machine, on hosts of their own."""
+    min_speed: int = 0
+    """The measured speed of one CPU, as `sublet offer list` shows it."""
 
     def __post_init__(self) -> None:
         if isinstance(self.traits, str) or isinstance(self.providers, str):
@@ -51,8 +53,14 @@ def bid_for(connection: Connection, spec: Spec, kind: str = "machine") -> dict[s
         "ssh_authorized_keys": [key] if key else [],
         # A bid names one provider at most. Chance spreads concurrent bids over the allowed ones.
         "provider": None if spec.providers is None else random.choice(affordable),
-        "no_sublet": spec.providers is not None,
+        **_criteria(spec),
     }
+
+
+def _criteria(spec: Spec) -> dict[str, Any]:
+    # Earlier releases refuse a field that they do not know.
+    speed = {"min_speed": spec.min_speed} if spec.min_speed else {}
+    return {"no_sublet": spec.providers is not None, **speed}
 
 
 def _quote(connection: Connection, spec: Spec, kind: str) -> Any:
@@ -64,7 +72,7 @@ def _quote(connection: Connection, spec: Spec, kind: str) -> Any:
         "duration": spec.duration,
         "max_rate": None if spec.max_rate is None else str(base_units(spec.max_rate, "max_rate") // 3600),
         "providers": None if spec.providers is None else list(spec.providers),
-        "no_sublet": spec.providers is not None,
+        **_criteria(spec),
     }
     try:
         return connection.call("POST", "/v1/quotes", json=request)

@@ -49,6 +49,9 @@ pub struct QuoteRequest {
     /// The provider's minimum attested uptime, in 1/10,000.
     #[schemars(default)]
     pub min_uptime_bps: u16,
+    /// The minimum measured speed of one vCPU; 0 for none.
+    #[schemars(default)]
+    pub min_speed: u32,
     /// Whether resold machines are refused.
     #[schemars(default)]
     pub no_sublet: bool,

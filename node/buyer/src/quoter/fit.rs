@@ -12,6 +12,7 @@ use sublet_market::{
     DEFAULT_ACTIVATE_WITHIN, OfferTerms, Resources, TraitError, Traits,
     interruptible::{is_interruptible, notice_of},
     sla::{Percent, SlaTerms, Uptime},
+    speed::Speed,
 };
 use sublet_store::is_sublet;
 
@@ -48,7 +49,7 @@ impl Criterion {
             Self::Image => request.image_trait().is_none_or(|image| terms.traits.contains(&image)),
             Self::Traits => terms.traits.contains_all(&request.traits),
             // A taken offer does not tell how many units it has had.
-            Self::Size if terms.units == 0 => terms.unit.covers(&request.unit),
+            Self::Size if terms.units == 0 => terms.largest_unit().covers(&request.unit),
             Self::Size => machine(offer.provider, terms, &size(request), request.units).is_some(),
             Self::Duration => (terms.min_duration..=terms.max_duration).contains(&request.duration),
             Self::Start => {
@@ -75,6 +76,7 @@ pub(super) fn machine(
     size: &Resources,
     count: Option<u32>,
 ) -> Option<QuotedMachine> {
+    let offer = &offer.sized(&units::part(size, count.unwrap_or(1)));
     let needed = units::needed(size, &offer.unit)?;
     let count = count.unwrap_or(needed);
     let is_possible = (needed..=units::available(offer.units, &offer.traits)).contains(&count);
@@ -122,6 +124,10 @@ pub fn why_unacceptable(policy: &BidPolicy, traits: &Traits, uptime: Uptime) -> 
         Some("names no credential: leave out --require to take it")
     } else if !uptime.proves(Percent(policy.min_uptime_bps)) {
         Some("has too little attested uptime: lower --min-uptime to take it")
+    } else if policy.min_speed > 0 && Speed::of(traits).is_none() {
+        Some("states no speed: leave out --min-speed to take it")
+    } else if Speed::of(traits).is_some_and(|speed| speed.single < policy.min_speed) {
+        Some("is too slow: lower --min-speed to take it")
     } else if is_interruptible(traits) && notice_of(traits).is_none() {
         Some("is interruptible without a valid notice: ask for another machine")
     } else if is_interruptible(traits) && !policy.interruptible {

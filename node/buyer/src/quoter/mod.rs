@@ -34,10 +34,13 @@ const MAX_MACHINES: usize = 256;
 const UNPAID_PROVIDER: &str = "is of a provider that the voucher does not pay: ask for another machine";
 const OWN_PROVIDER: &str =
     "is of this node's own provider, and would fail together with it: ask for another machine";
+const SLOW_PROVIDER: &str =
+    "is of a provider whose machines were slower than it states: lower --min-speed to take it";
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "of a bid's options, a quote takes only require, min_uptime_bps, no_sublet and interruptible: leave the others out"
+    "of a bid's options, a quote takes only require, min_uptime_bps, min_speed, no_sublet and interruptible: leave the \
+     others out"
 )]
 struct UnknownOption;
 
@@ -102,6 +105,7 @@ impl<'a> Quoter<'a> {
         let uptimes = self.core.store.uptime().totals(self.core.now())?;
         let voucher = self.core.account.known_voucher();
         let own = own_machine::read(self.core)?;
+        let shortfalls = self.buyer.speeds.shortfalls();
         let book = self.core.book.lock();
         let mut offers: Vec<_> =
             book.offers().filter(|(_, it)| it.order.units > 0).chain(book.taken()).collect();
@@ -122,6 +126,8 @@ impl<'a> Quoter<'a> {
                 own.as_ref().is_some_and(|own| own.shares_provider(&it.order)).then_some(OWN_PROVIDER);
             let refused =
                 unpaid.or(shared).or_else(|| why_unacceptable(&request.policy, &it.order.traits, uptime));
+            let is_slow = !shortfalls.reaches(request.policy.min_speed, provider, &it.order.traits);
+            let refused = refused.or(is_slow.then_some(SLOW_PROVIDER));
             Listing { provider, terms: it.order.terms(), refused }
         });
         Ok(listings.collect())

@@ -40,6 +40,9 @@ pub(crate) struct Migrate {
     /// rented with. May be repeated.
     #[arg(long = "trait", value_name = "KEY=VALUE", value_parser = values::one_trait)]
     traits: Vec<String>,
+    /// Minimum measured speed of one vCPU at the destination; by default that of the machine's bid.
+    #[arg(long, value_name = "SPEED")]
+    min_speed: Option<u32>,
     /// Maximum price at the destination, for example 9/h or 0.05USD/h; by default that of the machine's bid.
     #[arg(long, value_parser = price_limit::parse, value_name = "PRICE")]
     max_rate: Option<Price>,
@@ -70,6 +73,7 @@ impl Migrate {
         let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
         let mut options = MigrateOptions::default();
         options.without_ports = self.without_ports;
+        options.min_speed = self.min_speed;
         if let Some(old) = optional(client.bid(id)).await {
             note(self.describe(old.rate, max_rate.unwrap_or(old.max_rate)));
             let now = old.rate.filter(|_| !old.is_reserved());

@@ -7,13 +7,15 @@ use sublet_api::{
     client::ApiClient,
     pricing::FullOffer,
     providers::ProviderProfile,
+    speed::{LeaseSpeed, OfferSpeed},
     types::{OfferInfo, OffersWanted},
 };
 use sublet_market::{
-    Traits,
+    Resources, Traits,
     amount::{SECONDS_PER_MONTH, format_about, format_duration, format_hourly, format_monthly},
     interruptible::notice_of,
     pricing::Price,
+    rate_card::{RateCard, Rates},
     shard::regions_of,
     sla::{Percent, Uptime},
 };
@@ -35,6 +37,10 @@ enum Order {
     Points,
     /// The most memory first.
     Memory,
+    /// The fastest vCPU first.
+    Speed,
+    /// The most speed for the price first.
+    Value,
 }
 
 /// Which offers are listed, in which order.
@@ -70,6 +76,9 @@ pub(crate) struct Which {
     /// Minimum attested uptime of the provider, in percent. 99.5 needs at least 199 attested slots.
     #[arg(long, value_parser = values::percent, value_name = "PERCENT")]
     min_uptime: Option<u16>,
+    /// Minimum measured speed of one vCPU.
+    #[arg(long, conflicts_with = "storage", value_name = "SPEED")]
+    min_speed: Option<u32>,
     /// Sort order.
     #[arg(long, value_enum, default_value_t = Order::Price, value_name = "ORDER")]
     sort: Order,
@@ -102,15 +111,23 @@ impl Which {
     fn of(&self, mut offers: Vec<FullOffer>, max_price: Option<u64>) -> anyhow::Result<Vec<FullOffer>> {
         let image = self.image.as_ref().map(|image| format!("image={image}"));
         let wanted = Traits::new(self.traits.iter().cloned().chain(image))?;
+        let size = Resources {
+            vcpus: self.vcpus.unwrap_or_default(),
+            memory_mib: self.memory.unwrap_or_default(),
+            gpus: self.gpus.unwrap_or_default(),
+            ..Resources::default()
+        };
+        // An offer with a rate card is listed at the size that is asked for.
+        offers.iter_mut().for_each(|offer| offer.base.terms = offer.terms.sized(&size));
+        offers.sort_by_key(|offer| offer.terms.price_per_second);
         offers.retain(|offer| {
             let terms = &offer.terms;
             (offer.mine || !self.mine)
                 && terms.traits.contains_all(&wanted)
-                && terms.unit.memory_mib >= self.memory.unwrap_or_default()
-                && terms.unit.vcpus >= self.vcpus.unwrap_or_default()
-                && terms.unit.gpus >= self.gpus.unwrap_or_default()
+                && terms.unit.covers(&size)
                 && terms.price_per_second <= max_price.unwrap_or(u64::MAX)
                 && offer.points >= self.min_points
+                && speed(offer) >= self.min_speed.unwrap_or_default()
                 && Uptime::from(offer.uptime).proves(Percent(self.min_uptime.unwrap_or_default()))
         });
         match self.sort {
@@ -118,6 +135,10 @@ impl Which {
             Order::Price => {}
             Order::Points => offers.sort_by_key(|offer| Reverse(offer.points)),
             Order::Memory => offers.sort_by_key(|offer| Reverse(offer.terms.unit.memory_mib)),
+            Order::Speed => offers.sort_by_key(|offer| Reverse(speed(offer))),
+            Order::Value => {
+                offers.sort_by(|a, b| value(b).unwrap_or(0.0).total_cmp(&value(a).unwrap_or(0.0)))
+            }
         }
         offers.truncate(self.limit.unwrap_or(usize::MAX));
         Ok(offers)
@@ -140,6 +161,11 @@ pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]
             price if it.terms.unit == sublet_market::storage::UNIT => format_monthly(price),
             price => format_hourly(price),
         })
+        .optional("up to", 2, |it| {
+            or_empty(RateCard::of(&it.terms.traits).map(|_| values::size(&it.terms.largest_unit(), room)))
+        })
+        .optional("speed", 1, |it| or_empty(it.extras.speed.map(speed_cell)))
+        .optional("value", 2, |it| or_empty(value(it).map(value_cell)))
         .optional("dollars", 2, |it| or_empty(in_dollars(it)))
         .optional("notice", 1, |it| or_empty(notice_of(&it.terms.traits).map(u64::from).map(format_duration)))
         .optional("a month", 10, |it| or_empty(format_monthly(it.terms.price_per_second).split('/').next()))
@@ -152,6 +178,31 @@ pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]
         .optional("traits", 11, |it| it.terms.traits.iter().collect::<Vec<_>>().join(" "));
     let separator = if remarks.is_empty() { "" } else { "\n" };
     format!("{}{separator}{remarks}", table.sparse())
+}
+
+/// The expected speed of one vCPU; 0 for an offer that states none.
+fn speed(offer: &FullOffer) -> u32 {
+    offer.extras.speed.map_or(0, |speed| speed.expected.single)
+}
+
+/// The speed for the price, of the size that is listed.
+fn value(offer: &FullOffer) -> Option<f64> {
+    offer.extras.speed?.expected.value(&offer.terms)
+}
+
+/// `480`, or `120 of 480` if its provider has delivered less than it states.
+fn speed_cell(OfferSpeed { claimed, expected, .. }: OfferSpeed) -> String {
+    let stated = if expected == claimed { String::new() } else { format!(" of {}", claimed.single) };
+    format!("{}{stated}", expected.single)
+}
+
+fn value_cell(value: f64) -> String {
+    if value < 10.0 { format!("{value:.2}") } else { format!("{value:.0}") }
+}
+
+/// What this node has measured in a machine, for `lease show`.
+pub(super) fn measured_speed(speed: LeaseSpeed) -> Option<String> {
+    Some(format!("{}: {}% of that", speed.delivered?, speed.percent?))
 }
 
 fn series(offer: &OfferInfo, room: Room) -> &str {
@@ -172,9 +223,11 @@ fn in_dollars(offer: &OfferInfo) -> Option<String> {
     Some(format!("{}/{per}", dollars::over(offer.terms.price_per_second, seconds)?))
 }
 
-/// What no column has room for: the rate, and the policies of this node's offers.
+/// What no column has room for: the rate, and the policies and rate cards of this node's offers.
 fn footnotes(offers: &[FullOffer]) -> String {
-    let with_policy = offers.iter().filter(|offer| offer.extras.policy.is_some());
+    let with_policy = offers.iter().filter(|offer| {
+        offer.extras.policy.is_some() || offer.mine && Rates::of(&offer.terms.traits).is_some()
+    });
     with_policy.fold(dollars::footnote("\n\n"), |text, offer| {
         format!("{text}\n\n{}:{}", offer.series, details(offer))
     })
@@ -201,6 +254,36 @@ pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -
 #[cfg(test)]
 mod tests {
     use super::{super::quote::tests::offer, *};
+
+    #[test]
+    fn offers_are_chosen_and_sorted_by_the_speed_that_this_node_expects() {
+        use sublet_market::speed::Speed;
+        let offered = |provider, hourly: u64, speeds: Option<(u32, u32)>| {
+            let mut full = FullOffer::from(offer(provider, hourly * 10_u64.pow(18) / 3_600, 1, &[]));
+            let of = |single| Speed::new(single, single, 1);
+            let speeds = speeds.map(|(claimed, expected)| (of(claimed), of(expected)));
+            full.extras.speed =
+                speeds.map(|(claimed, expected)| OfferSpeed::new(claimed, expected, &full.base.terms));
+            full
+        };
+        let all = vec![
+            offered(1, 1, None),
+            offered(2, 2, Some((900, 100))),
+            offered(3, 3, Some((300, 300))),
+            offered(4, 8, Some((600, 600))),
+        ];
+        let listed = |line: &str| {
+            let command = Which::augment_args(clap::Command::new("list").no_binary_name(true));
+            let matches = command.get_matches_from(line.split(' '));
+            let which = <Which as clap::FromArgMatches>::from_arg_matches(&matches).unwrap();
+            which.of(all.clone(), None).unwrap().iter().map(speed).collect::<Vec<_>>()
+        };
+        assert_eq!(listed("--sort speed"), [600, 300, 100, 0]);
+        assert_eq!(listed("--sort value"), [300, 600, 100, 0]);
+        assert_eq!(listed("--min-speed 300"), [300, 600]);
+        let table = list(Room::of(80), &all, &[]);
+        assert!(table.contains("VALUE") && table.contains("100 of 900"), "{table}");
+    }
 
     #[test]
     fn a_remark_stands_below_the_table_and_displaces_no_column() {

@@ -61,6 +61,7 @@ pub(crate) struct Rent {
     /// The reservation to use [default: one that fits, of those that this node has bought].
     #[arg(long, value_name = "ID", help_heading = "Price and funds")]
     #[arg(conflicts_with_all = ["no_reservation", "from_snapshot", "uptime", "min_uptime", "confidential"])]
+    #[arg(conflicts_with = "min_speed")]
     reservation: Option<ReservationId>,
     /// Rent on demand even if a reservation fits.
     #[arg(long, help_heading = "Price and funds")]
@@ -121,7 +122,8 @@ impl Rent {
             && (!self.yes || !policy.volumes.is_empty())
     }
 
-    /// A snapshot needs a certain build of its image, and an uptime an offer with validators' records: a reservation names neither.
+    /// A snapshot needs a certain build of its image, an uptime an offer with validators' records, and a speed an offer that
+    /// states one. A reservation names none of them.
     async fn reservation(
         &self,
         client: &ApiClient,
@@ -132,6 +134,7 @@ impl Rent {
         if self.no_reservation
             || snapshot.is_some()
             || policy.min_uptime_bps > 0
+            || policy.min_speed > 0
             || policy.key_holders.is_some()
         {
             return Ok(None);

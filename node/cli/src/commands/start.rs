@@ -34,6 +34,9 @@ pub(crate) struct StartArgs {
     /// Minimum attested uptime of the provider's machines over thirty days, in percent.
     #[arg(long, default_value = "0", value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
     min_uptime: u16,
+    /// Minimum measured speed of one vCPU, as `sublet offer list` shows it.
+    #[arg(long, value_name = "SPEED", help_heading = "Machine")]
+    min_speed: Option<u32>,
     #[command(flatten)]
     require: RequireArgs,
     /// Image to boot: one that offers name (`image=…`), or a disk of your own by its address, `https://…`, with
@@ -121,6 +124,7 @@ impl StartArgs {
         let mut policy = BidPolicy::default();
         policy.require = self.require.requirements();
         policy.min_uptime_bps = self.min_uptime;
+        policy.min_speed = self.min_speed.unwrap_or(0);
         policy.no_sublet = self.no_sublet;
         policy.interruptible = self.interruptible;
         policy.on_failure = self.on_failure;

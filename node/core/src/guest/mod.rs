@@ -7,6 +7,7 @@ pub mod agent;
 mod client;
 pub mod inspect;
 mod pool;
+pub mod speed;
 mod ssh;
 
 use std::{io::Cursor, path::Path, sync::Arc, time::Duration};

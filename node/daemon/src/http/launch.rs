@@ -157,6 +157,7 @@ fn deployment(body: &WorkloadLaunch, contents: &Contents) -> Workload {
     workload.group.max_rate = wanted.max_rate;
     workload.group.lease_seconds = body.seconds.unwrap_or(workload.group.lease_seconds);
     workload.providers.interruptible = wanted.interruptible;
+    workload.providers.min_speed = wanted.min_speed.unwrap_or(0);
     workload.volumes.clone_from(&contents.volumes);
     workload.private_network.clone_from(&body.private_network);
     workload

@@ -50,7 +50,8 @@ pub(super) async fn check_migration(
 }
 
 fn terms(options: &MigrateOptions, Migrate { provider, traits, max_rate, live }: Migrate) -> MigrationTerms {
-    MigrationTerms { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports }
+    let keeps_ports = !options.without_ports;
+    MigrationTerms { provider, traits, min_speed: options.min_speed, max_rate, live, now: true, keeps_ports }
 }
 
 pub(super) async fn snapshots(State(state): State<ApiState>, Path(id): Path<B256>) -> Reply<Vec<Snapshot>> {

@@ -11,9 +11,12 @@ use axum::{
 };
 use sublet_api::{
     pricing::{FullOffer, OfferChange, OfferRequest},
+    speed::OfferSpeed,
     types::{AttestedUptime, CancelledOffer, OfferInfo, OffersWanted, Selling, TrialInfo},
 };
-use sublet_market::{Offer, OfferTerms, Resources, offer_policy::OfferPolicy, sla::Uptime, storage};
+use sublet_market::{
+    Offer, OfferTerms, Resources, offer_policy::OfferPolicy, sla::Uptime, speed::Speed, storage,
+};
 use sublet_store::OfferTemplate;
 
 use super::{
@@ -42,11 +45,17 @@ pub(super) async fn list_storage(State(state): State<ApiState>) -> Result<Respon
     Ok(Json(with_policies(&state, offers)?).into_response())
 }
 
-/// Adds to this node's own offers their policies, and why those hold them back.
+/// Adds to all offers their speed, and to this node's own their policies and why those hold them back.
 fn with_policies(state: &ApiState, offers: Vec<OfferInfo>) -> Result<Vec<FullOffer>, ApiError> {
     let pauses = state.provider.as_ref().map(|provider| provider.pauses()).transpose()?.unwrap_or_default();
     let templates = state.core.store.all_where(|template: &OfferTemplate| !template.policy.is_empty())?;
     let mut offers: Vec<FullOffer> = offers.into_iter().map(FullOffer::from).collect();
+    let shortfalls = state.buyer.speeds.shortfalls();
+    for offer in &mut offers {
+        let terms = &offer.base.terms;
+        let speeds = Speed::of(&terms.traits).zip(shortfalls.expected(offer.base.provider, &terms.traits));
+        offer.extras.speed = speeds.map(|(claimed, expected)| OfferSpeed::new(claimed, expected, terms));
+    }
     for offer in offers.iter_mut().filter(|offer| offer.mine) {
         let Some(template) = templates.iter().find(|it| series_name(it.series) == offer.series) else {
             continue;
@@ -121,7 +130,9 @@ fn is_wanted(terms: &OfferTerms, wanted: &OffersWanted) -> bool {
         value.as_ref().is_none_or(|value| terms.traits.contains(&format!("{key}={value}")))
     };
     let OffersWanted { vcpus, memory_mib, disk_gib, .. } = *wanted;
-    terms.unit.covers(&Resources { vcpus, memory_mib, disk_gib, ..Resources::default() })
+    let size = Resources { vcpus, memory_mib, disk_gib, ..Resources::default() };
+    let terms = terms.sized(&size);
+    terms.unit.covers(&size)
         && wanted.max_price.is_none_or(|most| u128::from(terms.price_per_second) <= most.0)
         && has("region", &wanted.region)
         && has("image", &wanted.image)
@@ -143,7 +154,8 @@ pub(super) async fn change(
 ) -> Result<Response, ApiError> {
     let provider = state.require_provider()?;
     check_policy(body.price_per_second.is_some(), body.policy.as_ref())?;
-    let changed = provider.offers.change(number(&series)?, body.price_per_second, body.units, body.policy);
+    let changed =
+        provider.offers.change(number(&series)?, body.price_per_second, body.rates, body.units, body.policy);
     answer(&state, &changed.await?)
 }
 

@@ -26,6 +26,8 @@ pub struct MigrationTerms {
     pub provider: Option<Address>,
     /// What the offer must have, in place of what the machine's bid wanted.
     pub traits: Option<Traits>,
+    /// The minimum speed of one vCPU, in place of that of the machine's bid.
+    pub min_speed: Option<u32>,
     /// The top rate, where it is not that of the machine's bid; base units a second.
     pub max_rate: Option<u64>,
     /// Whether the machine runs until it is there; without a word it does where that works.
@@ -98,13 +100,22 @@ impl Migrations {
         let mut new = NewBid { migrate_from: Some(id), avoid, ..like(&purchase, left) };
         new.terms.provider = to.provider;
         new.terms.traits = to.traits.unwrap_or(new.terms.traits);
+        new.policy.min_speed = to.min_speed.unwrap_or(new.policy.min_speed);
         new.terms.max_rate = to.max_rate.unwrap_or(new.terms.max_rate);
         // The disk takes its time.
         new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
         new.live_move = to.live;
+        let exact_unit = purchase.sold_unit().filter(|_| to.live == Some(true));
+        // A rate card sells what the bid asks for.
+        new.terms.unit = new.terms.unit.at_least(&sublet_market::Resources {
+            gpus: 0,
+            disk_iops: 0,
+            net_mbps: 0,
+            ..exact_unit.unwrap_or_default()
+        });
         let same_as = purchase.offer.map(|offer| offer.order).filter(|_| to.live == Some(true));
         let source = Source {
-            exact_unit: same_as.as_ref().map(|offer| offer.unit),
+            exact_unit,
             live_kind: same_as.and_then(|offer| offer.traits.value(LIVE).map(str::to_owned)),
             needs_ingress: to.keeps_ports,
             ..self.tracker().source_of(id, &mut new).await?

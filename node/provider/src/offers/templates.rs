@@ -9,13 +9,19 @@ use sublet_market::{
     interruptible::{is_interruptible, notice_of},
     limits::MAX_TRAITS,
     offer_policy::OfferPolicy,
+    rate_card::Rates,
     shard::regions_of,
+    speed::is_speed_trait,
     storage,
     traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
 };
 use sublet_store::{OfferTemplate, is_sublet};
 
-use super::Offers;
+use super::{Offers, rate_card};
+
+#[derive(Debug, thiserror::Error)]
+#[error("the trait {0} states a speed, which this node measures in its trial boots: leave it out")]
+struct SpeedByHand(String);
 
 impl Offers {
     /// Takes a new template in, with the adapter's traits beside its own; it is announced after its trial boots.
@@ -32,15 +38,17 @@ impl Offers {
             return Err(ProviderError::ReservedTrait.into());
         }
         self.check_interruptible(&terms.traits)?;
+        rate_card::check(&terms, self.adapter.kind()).map_err(EngineError::input)?;
         terms.traits = self.complete_traits(&terms).await?;
         template.terms = terms;
+        self.capacity.check_size(&template.terms).await?;
         self.check_template(&template).await?;
         self.core.store.put(&template)?;
         self.note_changed();
         Ok(template)
     }
 
-    /// Changes the price of an offer, how many units there are, or its policy. A price in tokens ends a rule for the price.
+    /// Changes the price of an offer, its rates, how many units there are, or its policy. A price in tokens ends a rule for the price.
     /// Without such a rule, who has been quoted the old price can have it until that version of the offer expires.
     ///
     /// # Errors
@@ -49,6 +57,7 @@ impl Offers {
         &self,
         series: u64,
         price_per_second: Option<u64>,
+        rates: Option<Rates>,
         units: Option<u32>,
         policy: Option<OfferPolicy>,
     ) -> Result<OfferTemplate, EngineError> {
@@ -57,17 +66,30 @@ impl Offers {
         let mut wanted = known.ok_or_else(|| no_such_offer(series))?;
         let rule = wanted.policy.price;
         wanted.policy = policy.unwrap_or(wanted.policy);
+        // The host may have less than when the offer was posted, which keeps no price from changing.
+        let has_more_units = units.is_some_and(|units| units > wanted.terms.units);
         wanted.terms.units = units.unwrap_or(wanted.terms.units);
-        if let Some(price) = price_per_second {
+        if let Some(rates) = rates {
+            wanted.terms.traits = rate_card::with_rates(&wanted.terms, rates)?;
+            rate_card::check(&wanted.terms, self.adapter.kind()).map_err(EngineError::input)?;
+        }
+        // Under a rule for the price, rates are only proportions.
+        let by_rates =
+            rates.filter(|_| wanted.policy.price.is_none()).and_then(|it| it.price_of(&wanted.terms.unit));
+        if let Some(price) = price_per_second.or(by_rates) {
             wanted.terms.price_per_second = price;
             wanted.policy.price = None;
         }
         self.policies.adopt(&mut wanted, rule).await?;
         wanted.terms.check()?;
+        if has_more_units {
+            self.capacity.check_size(&wanted.terms).await?;
+        }
         self.check_template(&wanted).await?;
         let changed = self.core.store.update::<OfferTemplate>(&key, |template| {
             template.terms.price_per_second = wanted.terms.price_per_second;
             template.terms.units = wanted.terms.units;
+            template.terms.traits = wanted.terms.traits;
             template.policy = wanted.policy;
         })?;
         self.note_changed();
@@ -96,6 +118,9 @@ impl Offers {
 
     /// The operator's traits with those of the host and of the services.
     pub(super) async fn complete_traits(&self, terms: &OfferTerms) -> Result<Traits, EngineError> {
+        if let Some(stated) = terms.traits.iter().find(|one| is_speed_trait(one)) {
+            return Err(EngineError::input(SpeedByHand(stated.to_owned())));
+        }
         let mut traits = self.traits_of(terms)?;
         for hook in &self.hooks {
             traits = hook.offer_traits(traits).await?;
@@ -158,7 +183,6 @@ impl Offers {
             return Err(ProviderError::RegionNotFollowed { region: region.to_owned() }.into());
         }
         self.core.account.require_gas().await?;
-        self.capacity.check_size(&template.terms).await?;
         let bond = u128::from(template.terms.price_per_second) * u128::from(template.terms.bond_seconds);
         self.require_free(bond.max(self.config.floor)).await
     }

@@ -8,12 +8,13 @@ use sublet_base::{home::Home, ssh};
 use sublet_core::{
     EngineError,
     guest::{
-        Russh,
+        SshClient,
         inspect::{Finding, inspect},
+        speed,
     },
     random,
 };
-use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec, limits::SSH_PORT};
+use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec, limits::SSH_PORT, speed::Speed};
 use tokio::time::Instant;
 
 use super::verdicts::Cause;
@@ -35,6 +36,7 @@ pub(super) struct TrialMachine<'a> {
     pub(super) adapter: &'a dyn Backend,
     pub(super) hooks: &'a [Arc<dyn ProviderHook>],
     pub(super) home: &'a Home,
+    pub(super) ssh: &'a dyn SshClient,
 }
 
 impl TrialMachine<'_> {
@@ -105,9 +107,8 @@ impl TrialMachine<'_> {
     pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), Cause> {
         let started = Instant::now();
         loop {
-            let ssh = Russh::new(self.home.clone());
             let dial = || async { Ok(self.adapter.connect(id, SSH_PORT).await.map_err(EngineError::from)?) };
-            let why = match inspect(&ssh, access, dial, size).await {
+            let why = match inspect(self.ssh, access, dial, size).await {
                 Finding::Right => return Ok(()),
                 Finding::Unknown(why) => {
                     tracing::warn!(
@@ -129,6 +130,12 @@ impl TrialMachine<'_> {
             }
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
+    }
+
+    /// Runs the speed test in a machine that has admitted a login.
+    pub(super) async fn measure(&self, id: B256, access: &Access, vcpus: u32) -> Result<Speed, EngineError> {
+        let stream = self.adapter.connect(id, SSH_PORT).await?;
+        Ok(speed::long_form(self.ssh, stream, access, vcpus).await?.speed)
     }
 
     pub(super) async fn remove(&self, id: B256) -> Result<(), AdapterError> {

@@ -110,6 +110,10 @@ impl Verdicts {
         self.0.is_empty() || (self.has(&Verdict::Passed) && !self.has(&Verdict::Pending))
     }
 
+    pub(super) fn first_passed(&self) -> Option<String> {
+        self.0.iter().find(|(_, verdict)| **verdict == Verdict::Passed).map(|(image, _)| image.clone())
+    }
+
     pub(super) fn withholds(&self, image: &str) -> bool {
         self.0.get(image).is_some_and(|verdict| *verdict != Verdict::Passed)
     }

@@ -164,21 +164,25 @@ impl<'a> Renter<'a> {
     /// The offers that fit, without the machines that this job's open bids will take.
     pub(super) fn offers(&self, leases: &[Lease]) -> Result<Vec<Candidate>, EngineError> {
         let Job { terms, command, .. } = self.job;
+        let shortfalls = self.buyer.speeds.shortfalls();
         let candidates = self.quotes()?.into_iter().filter_map(|quote| {
             let provider = quote.offer.order.provider;
-            let unit = quote.offer.order.unit;
+            let sold = quote.offer.order.terms().sized(&terms.unit);
+            let unit = sold.unit;
             // Tasks would share the GPUs.
             let slots =
                 if terms.unit.gpus > 0 { 1 } else { sizing::slots(command, &unit.checked_mul(terms.units)?) };
             let bids =
                 leases.iter().filter(|it| it.state == State::Looking && it.record.provider == provider);
-            let machines =
-                quote.offer.order.units.checked_div(terms.units)?.saturating_sub(bids.map(|_| 1).sum());
+            let machines = sold.units.checked_div(terms.units)?.saturating_sub(bids.map(|_| 1).sum());
+            let vcpus = unit.vcpus.saturating_mul(terms.units).max(1);
+            let speed = shortfalls.expected(provider, &quote.offer.order.traits);
             Some(Candidate {
                 provider,
                 unit,
                 rate: quote.rate,
                 slots,
+                speed: speed.map(|speed| speed.of_machine(vcpus) / u64::from(vcpus)),
                 min_duration: quote.offer.order.min_duration,
                 machines,
                 is_deferred: false,

@@ -292,6 +292,10 @@ impl Up {
             "wait_timeout" => {
                 _ = market.wait_timeout.get_or_insert(given.parse().context("write seconds, such as 300")?)
             }
+            "min_speed" => {
+                let speed = given.parse().context("write a whole number, such as 400")?;
+                market.offers.min_speed.get_or_insert(speed);
+            }
             "traits" => {
                 for one in value.as_array().context("write a list, such as [region=eu-north-1]")? {
                     market.offers.traits.push(values::one_trait(&word(one))?);
@@ -312,7 +316,7 @@ impl Up {
             "replicas" => _ = market.replicas.get_or_insert(terms::replicas(&given)?),
             "private_network" => _ = market.private_network.get_or_insert(private_network::parse(&given)?),
             _ => bail!(
-                "the keys are cpus, memory, disk, replicas, private_network, traits, domain, tls, via, gateways, wait_timeout, max_rate, paid_ahead, budget and daily_budget"
+                "the keys are cpus, memory, disk, replicas, private_network, traits, min_speed, domain, tls, via, gateways, wait_timeout, max_rate, paid_ahead, budget and daily_budget"
             ),
         }
         Ok(())

@@ -120,6 +120,9 @@ pub(super) struct OfferArgs {
     /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
     #[arg(long, value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
     min_uptime: Option<u16>,
+    /// Minimum measured speed of one vCPU, as `sublet offer list` shows it.
+    #[arg(long, value_name = "SPEED", help_heading = "Machine")]
+    pub(super) min_speed: Option<u32>,
     #[command(flatten)]
     require: RequireArgs,
     /// Refuse machines that their provider resells.
@@ -156,6 +159,7 @@ impl OfferArgs {
             policy.require = require;
         }
         policy.min_uptime_bps = self.min_uptime.unwrap_or(policy.min_uptime_bps);
+        policy.min_speed = self.min_speed.unwrap_or(policy.min_speed);
         policy.no_sublet |= self.no_sublet;
         policy.interruptible = self.interruptible.unwrap_or(policy.interruptible);
         policy

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use sublet_api::{
     client::ApiClient,
     programs::{ExecRequest, FileWanted},
-    types::{BidInfo, BidRequest, BidsWanted, OffersWanted},
+    types::{BidInfo, BidRequest, BidsWanted},
 };
 use sublet_base::phase::BuyerPhase;
-use sublet_infra::{BidPolicy, quote::QuoteRequest};
+use sublet_infra::quote::QuoteRequest;
 use sublet_market::{
     MachineSpec, Resources, Traits,
     amount::{format_about, format_hourly},
@@ -43,6 +43,8 @@ pub(super) struct Size {
     disk_gib: u32,
     /// Minimum GPUs.
     gpus: u32,
+    /// Minimum speed of one CPU, as the overview shows it for offers.
+    min_speed: u32,
     /// Whether it must reach the internet.
     pub(super) internet: bool,
     /// It ends with its data after this time, at least 5. That is paid in advance, and a close refunds the rest.
@@ -57,6 +59,7 @@ impl Default for Size {
             memory_mib: 512,
             disk_gib: 2,
             gpus: 0,
+            min_speed: 0,
             internet: false,
             minutes: 15,
         }
@@ -94,10 +97,12 @@ impl Machines {
             }
             machines.push(machine);
         }
-        let offers = self.client.offers(&OffersWanted::default()).await?.into_iter().filter(|it| !it.mine).take(SHOWN_OFFERS).map(|it| {
+        let offers = self.client.full_offers().await?.into_iter().filter(|it| !it.mine).take(SHOWN_OFFERS).map(|it| {
             let images = values::images(&it.terms.traits);
             let (size, price) = (values::describe(&it.terms.unit), format_hourly(it.terms.price_per_second));
-            json!({ "size": size, "price": price, "images": images, "internet": it.terms.traits.contains("net=internet") })
+            let speed = it.extras.speed.map(|speed| speed.expected.single);
+            let internet = it.terms.traits.contains("net=internet");
+            json!({ "size": size, "price": price, "speed": speed, "images": images, "internet": internet })
         });
         Ok(
             json!({ "budget_left": format_about(left.0), "machines": machines, "cheapest_offers": offers.collect::<Value>() }),
@@ -107,17 +112,18 @@ impl Machines {
     pub(super) async fn rent(&self, size: &Size) -> anyhow::Result<BidInfo> {
         let Size { cpus: vcpus, memory_mib, disk_gib, gpus, .. } = *size;
         ensure!(size.minutes >= 5, "a machine is rented for at least 5 minutes");
-        let request = QuoteRequest::new(
+        let mut request = QuoteRequest::new(
             Resources { vcpus, memory_mib, disk_gib, gpus, ..Resources::default() },
             size.image.clone(),
             Traits::new(size.internet.then_some("net=internet"))?,
             size.minutes.saturating_mul(60),
         );
+        request.policy.min_speed = size.min_speed;
         quote::heard(&self.client).await?;
         let terms = quote::available(quote::ask(&self.client, &request).await?, "")?.terms;
         let machine =
             MachineSpec::new(request.image, self.client.status().await?.ssh_public_key.into_iter().collect());
-        Ok(self.client.post_bid(&BidRequest::new(terms, machine, BidPolicy::default())).await?)
+        Ok(self.client.post_bid(&BidRequest::new(terms, machine, request.policy)).await?)
     }
 
     /// The bid expires, or the node gives the lease up, if no machine comes.

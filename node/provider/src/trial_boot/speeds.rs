@@ -1,0 +1,119 @@
+//! What the speed tests in trial machines have shown, and when the next one is due.
+//!
+//! A result is stored for each configuration, region and size of unit, since a cloud has other processors for each.
+
+use alloy_primitives::{B256, keccak256};
+use serde::{Deserialize, Serialize};
+use sublet_market::{
+    OfferTerms, Resources,
+    rate_card::{Rates, largest_of},
+    shard::regions_of,
+    speed::Speed,
+};
+use sublet_store::{Store, StoreError};
+
+/// A result is renewed after so many seconds: hardware changes, and the host may have been busy.
+const RENEW_AFTER: u64 = 30 * 86_400;
+/// The pause after a test without a result, seconds. It doubles up to [`RENEW_AFTER`], since a cloud bills each attempt.
+const FIRST_PAUSE: u64 = 3_600;
+/// A rate card's unit is enlarged to at most so many vCPUs, with so many MiB for each.
+const MAX_VCPUS: u32 = 16;
+const MIB_PER_VCPU: u32 = 128;
+
+/// The tests of one configuration, region and unit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Measured {
+    /// The last result. It stays while later tests fail.
+    pub(super) speed: Option<Speed>,
+    /// When the next test is due, Unix seconds of chain time.
+    due_at: u64,
+    /// Tests without a result since the last that had one.
+    failures: u32,
+}
+
+impl Measured {
+    pub(super) fn key(configuration: B256, terms: &OfferTerms) -> String {
+        let regions = regions_of(&terms.traits).collect::<Vec<_>>().join(",");
+        let instance_type = terms.traits.value("instance-type").unwrap_or_default();
+        let Resources { vcpus, memory_mib, .. } = terms.unit;
+        let subject = format!("{configuration}\n{regions}\n{instance_type}\n{vcpus}\n{memory_mib}");
+        format!("speed_v1_{}", keccak256(subject))
+    }
+
+    pub(super) fn read(store: &Store, key: &str) -> Result<Self, StoreError> {
+        Ok(store.meta(key)?.unwrap_or_default())
+    }
+
+    pub(super) fn is_due(&self, now: u64) -> bool {
+        now >= self.due_at
+    }
+
+    /// What is stored before a test, so that one which fails or crashes the node is not repeated at once.
+    pub(super) fn attempted(self, now: u64) -> Self {
+        let pause = (FIRST_PAUSE << self.failures.min(16)).min(RENEW_AFTER);
+        Self { due_at: now.saturating_add(pause), failures: self.failures.saturating_add(1), ..self }
+    }
+
+    pub(super) fn of(speed: Speed, now: u64) -> Self {
+        Self { speed: Some(speed), due_at: now.saturating_add(RENEW_AFTER), failures: 0 }
+    }
+}
+
+/// The terms of a rate card for a unit with as many vCPUs as it sells and `room` has. Its own unit usually has one, which says
+/// nothing of all cores.
+pub(super) fn widened(terms: &OfferTerms, room: &Resources) -> Option<OfferTerms> {
+    Rates::of(&terms.traits)?;
+    let largest = largest_of(&terms.traits).unwrap_or(*room);
+    let by_memory = largest.memory_mib.min(room.memory_mib) / MIB_PER_VCPU;
+    let vcpus = largest.vcpus.min(room.vcpus).min(by_memory).min(MAX_VCPUS);
+    let unit = terms.unit.at_least(&Resources { vcpus, memory_mib: vcpus * MIB_PER_VCPU, ..terms.unit });
+    (unit.vcpus > terms.unit.vcpus).then(|| OfferTerms { unit, units: 1, ..terms.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_core::samples::quote;
+    use sublet_market::Traits;
+
+    use super::*;
+
+    fn size(vcpus: u32, memory_mib: u32) -> Resources {
+        Resources { vcpus, memory_mib, disk_gib: 10, ..Resources::default() }
+    }
+
+    fn terms(traits: &[&str]) -> OfferTerms {
+        let traits = Traits::new(traits.iter().copied()).unwrap();
+        OfferTerms { unit: size(1, 512), traits, ..quote().offer.order.terms() }
+    }
+
+    #[test]
+    fn failed_tests_are_repeated_ever_more_rarely_and_keep_the_last_result() {
+        let first = Measured::of(Speed::new(500, 500, 1), 0);
+        assert!(Measured::default().is_due(0) && !first.is_due(RENEW_AFTER - 1) && first.is_due(RENEW_AFTER));
+        let all: Vec<_> = std::iter::successors(Some(first), |it| Some(it.attempted(0))).take(99).collect();
+        assert_eq!([1, 2, 3, 98].map(|nth| all[nth].due_at / 3_600), [1, 2, 4, 720]);
+        assert_eq!(all[98].speed, first.speed);
+    }
+
+    #[test]
+    fn offers_share_a_result_unless_their_machines_may_differ() {
+        let key = |traits: &[&str]| Measured::key(B256::ZERO, &terms(traits));
+        assert_eq!(key(&["image=tiny"]), key(&["image=debian-12", "tier=gold"]));
+        assert_ne!(key(&["region=a"]), key(&["region=b"]));
+        assert_ne!(key(&["instance-type=t3.large"]), key(&["instance-type=m7i.large"]));
+        assert_ne!(key(&[]), Measured::key(B256::repeat_byte(1), &terms(&[])));
+    }
+
+    #[test]
+    fn a_rate_card_is_measured_with_the_vcpus_that_it_sells_and_that_are_free() {
+        let card = terms(&["rates=1:1:1", "up-to=8:16384:200"]);
+        let unit = |room| widened(&card, &room).map(|terms| terms.unit);
+        assert_eq!(unit(size(64, 65_536)), Some(size(8, 1_024)));
+        assert_eq!(unit(size(3, 65_536)), Some(size(3, 512)));
+        assert_eq!(unit(size(64, 640)), Some(size(5, 640)));
+        assert_eq!(unit(size(1, 65_536)), None);
+        let unlimited = widened(&terms(&["rates=1:1:1"]), &size(64, 65_536));
+        assert_eq!(unlimited.map(|terms| terms.unit), Some(size(16, 2_048)));
+        assert_eq!(widened(&terms(&[]), &size(64, 65_536)), None);
+    }
+}
