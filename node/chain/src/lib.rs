@@ -78,6 +78,7 @@ pub use client::{
     access::{AccessClient, GrantLog},
     history::{
         HistoryClient, LeaseHistory, Penalty, Transfer,
+        statement::{BalancesAt, Period, TokenFlow},
         track_record::{TrackRecord, TrackRecords},
     },
     infra::{
@@ -119,7 +120,7 @@ pub use released::ContractFault;
 pub use replace::{deploy_released, replace_faulty};
 pub use reservation_call::ReservationCall;
 pub use rpc::Head;
-pub use sender::{Fees, Flight, GasOracle, Journal, Relayed, SendOptions};
+pub use sender::{Fees, Flight, GasOracle, Journal, Mined, Relayed, SendOptions, Sent};
 pub use signed::{read_end, read_relayed};
 pub use time::SeenHead;
 pub use transport::RpcTransport;

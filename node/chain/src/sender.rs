@@ -14,6 +14,7 @@ mod fees;
 mod flight;
 mod land;
 mod relayed;
+mod sent;
 mod simulate;
 
 use std::{sync::Arc, time::Duration};
@@ -38,6 +39,7 @@ use crate::{error::clip, gate::rules::Denial};
 pub use self::fees::GasOracle;
 pub use self::flight::{Fees, Flight, Journal};
 pub use self::relayed::Relayed;
+pub use self::sent::{Mined, Sent};
 pub(crate) use self::{fees::l1_fee, flight::Unwritten, relayed::Pass};
 use self::{
     relayed::Gate,
@@ -155,6 +157,10 @@ impl Sender {
         &self.gas
     }
 
+    pub(crate) fn journal(&self) -> &dyn Journal {
+        &*self.journal
+    }
+
     /// Carries out one call and returns the receipt of its success. With a `pass`, it is for someone else.
     pub(crate) async fn send(
         &self,
@@ -213,6 +219,7 @@ impl Sender {
     async fn finish(&self, call: &'static str, flight: &mut Flight) -> Result<Receipt, ChainError> {
         let landed = Box::pin(self.land(call, flight)).await;
         if let Ok(receipt) = &landed {
+            self.note_mined(flight, receipt);
             Box::pin(self.book(flight, receipt)).await?;
         }
         if !matches!(landed, Err(ChainError::Unconfirmed { .. })) {
@@ -221,6 +228,14 @@ impl Sender {
         match landed {
             Ok(receipt) if self.is_cancelled(flight, &receipt) => Err(Denial::Expired.into()),
             landed => landed,
+        }
+    }
+
+    /// A receipt that is not recorded now is read again for a statement.
+    fn note_mined(&self, flight: &Flight, receipt: &Receipt) {
+        let mined = Mined::of(receipt).map(|mined| (flight.nonce, mined));
+        if let Err(error) = self.journal.note_mined(flight.from, mined.as_slice()) {
+            debug!(call = flight.call, nonce = flight.nonce, %error, "cannot record a receipt");
         }
     }
 

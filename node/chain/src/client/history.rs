@@ -1,6 +1,7 @@
 //! What the chain remembers of an account: the tokens that its wallet has received and sent, and its leases. These are one-off
 //! queries; a node follows the chain by [`watch()`](crate::watch()).
 
+pub(crate) mod statement;
 pub(crate) mod track_record;
 
 use std::ops::Range;

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256, Bytes, TxKind};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::Relayed;
+use super::{Mined, Relayed, Sent};
 use crate::{error::JournalError, gate::rules::Losses};
 
 /// Fees in wei per gas (EIP-1559).
@@ -64,17 +64,21 @@ fn no_limit() -> u128 {
 pub trait Journal: std::fmt::Debug + Send + Sync {
     /// All that are written down.
     fn flights(&self) -> Result<Vec<Flight>, JournalError>;
-    /// Writes one down, durably, in place of another one with its sender and nonce.
+    /// Writes one down, durably, in place of another one with its sender and nonce. It also joins [`Self::sent`].
     fn note(&self, flight: &Flight) -> Result<(), JournalError>;
     /// Forgets one whose nonce is used, or that is given up.
     fn forget(&self, flight: &Flight) -> Result<(), JournalError>;
+    /// What a key has signed, by nonce. A journal may drop the oldest.
+    fn sent(&self, from: Address) -> Result<Vec<Sent>, JournalError>;
+    /// Adds the receipts of some of those nonces.
+    fn note_mined(&self, from: Address, receipts: &[(u64, Mined)]) -> Result<(), JournalError>;
     /// What transactions for others have lost.
     fn losses(&self) -> Result<Losses, JournalError>;
     /// Replaces that, durably.
     fn note_losses(&self, losses: &Losses) -> Result<(), JournalError>;
 }
 
-/// A journal that ends with the process: for commands whose user sees how their transaction ends.
+/// A journal that ends with the process: for commands whose user sees how their transaction ends. It keeps no past ones.
 #[derive(Debug, Default)]
 pub(crate) struct Unwritten {
     flights: Mutex<BTreeMap<(Address, u64), Flight>>,
@@ -93,6 +97,14 @@ impl Journal for Unwritten {
 
     fn forget(&self, flight: &Flight) -> Result<(), JournalError> {
         self.flights.lock().remove(&(flight.from, flight.nonce));
+        Ok(())
+    }
+
+    fn sent(&self, _: Address) -> Result<Vec<Sent>, JournalError> {
+        Ok(Vec::new())
+    }
+
+    fn note_mined(&self, _: Address, _: &[(u64, Mined)]) -> Result<(), JournalError> {
         Ok(())
     }
 
