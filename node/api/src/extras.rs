@@ -68,6 +68,9 @@ pub struct LeaseExtras {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<schema::Resources>")]
     pub size: Option<Resources>,
+    /// The speed that its offer stated, and what this node has measured in it (role buyer).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed: Option<crate::speed::LeaseSpeed>,
     /// The image that it boots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -98,6 +101,14 @@ pub struct LeaseExtras {
     /// Whether a reservation pays for it, so that its rate is nominal. Absent if this node has no record of the trade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved: Option<bool>,
+    /// The lease under which this node has sold the machine on, if it has bought it for resale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::B256>")]
+    pub resold_as: Option<B256>,
+    /// What it has added to the provider's net earnings so far: the pay that was claimed, less forfeits and uptime credits. For a
+    /// lease that was bought for resale, it is the cost. Absent for a buyer's own lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub net_earnings: Option<crate::amount::Change>,
 }
 
 impl FullBid {
@@ -341,6 +352,9 @@ pub struct MigrateOptions {
     /// Also to a provider that cannot publish the ports that are published now.
     #[serde(default)]
     pub without_ports: bool,
+    /// The minimum speed of one vCPU at the destination, in place of that of the machine's bid; 0 for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_speed: Option<u32>,
 }
 
 /// What a [`BidRequest`](crate::types::BidRequest) has beyond [`PostBid`](crate::types::PostBid).
@@ -354,6 +368,8 @@ pub struct PostBidExtras {
     pub key_holders: Option<crate::confidential::NewKeyHolders>,
     /// Whether the machine must boot, and not start from a memory snapshot.
     pub cold_boot: bool,
+    /// The minimum measured speed of one vCPU; 0 for none.
+    pub min_speed: u32,
     /// Whether offers are taken whose provider may take the machine back after a notice.
     pub interruptible: bool,
     /// The reservation that pays for the machine. The node then sets `provider`, `max_rate` and `min_bond`.

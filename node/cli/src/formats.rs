@@ -11,6 +11,7 @@ pub(crate) use sublet_core::{
     transfer,
 };
 pub(crate) use sublet_daemon::{
+    bill::{LeaseEarnings, Month},
     conditions::condition,
     text::{choices, delivered, describe, is_storage, time},
 };

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
 use prometheus::{Counter, IntCounter, IntCounterVec, IntGauge, Registry};
-use sublet_chain::{ChainError, LeaseView, TxReport};
+use sublet_chain::{ChainError, TxReport};
 use sublet_market::{Decline, DeclineCode, EndReason, MarketEvent, amount::BASE_UNITS_PER_CTK};
 use sublet_runtime::JobEnd;
+use sublet_store::ChainLease;
 
 use crate::{meters::MachineMeters, streams::TunnelCounters};
 
@@ -60,7 +61,7 @@ pub struct Counters {
     leases_ending: IntGauge,
     machines_in_trouble: IntGauge,
     leases_ended: IntCounterVec,
-    earned: Counter,
+    sales: Sales,
     /// Streams to machines.
     pub tunnels: TunnelCounters,
     /// What machines use.
@@ -133,10 +134,7 @@ impl Counters {
                 "This node's leases that have ended, by its role and the reason.",
                 &["role", "reason"],
             )?,
-            earned: new.register(Counter::new(
-                "sublet_wallet_earned_ctk_total",
-                "Lease earnings after fees, in tokens (10^18 base units).",
-            )?)?,
+            sales: Sales::new(new)?,
             tunnels: TunnelCounters::new(registry)?,
             machines: MachineMeters::new(registry)?,
         };
@@ -233,8 +231,8 @@ impl Counters {
 
     /// Counts what an event of one of our leases, seen for the first time, brought to `us` or ended. What a
     /// reorganisation reverts and the chain repeats counts twice.
-    pub fn lease_event(&self, us: Address, lease: &LeaseView, event: &MarketEvent) {
-        let sells = lease.provider == us;
+    pub fn lease_event(&self, us: Address, lease: &ChainLease, event: &MarketEvent) {
+        let sells = lease.view.provider == us;
         let earned = match event {
             MarketEvent::LeaseClaimed { net, .. } => *net,
             MarketEvent::LeaseEnded { reason, paid_to_provider, .. } => {
@@ -244,14 +242,44 @@ impl Counters {
             }
             _ => 0,
         };
-        if sells {
-            self.earned.inc_by(to_ctk(earned));
+        if sells && !lease.view.burn {
+            self.sales.earned.inc_by(to_ctk(earned));
+        }
+        if let MarketEvent::LeaseEnded { bond_to_provider, .. } = *event
+            && let Some(&MarketEvent::LeaseOpened { rate, bond_seconds, .. }) =
+                lease.opening().map(|logged| &logged.event)
+            && sells
+        {
+            let bond = u128::from(rate).saturating_mul(bond_seconds.into());
+            self.sales.forfeited.inc_by(to_ctk(bond.saturating_sub(bond_to_provider)));
         }
     }
 
     /// Counts a reorganisation.
     pub fn reorg(&self) {
         self.reorgs.inc();
+    }
+}
+
+/// What sold leases have brought and lost, in tokens.
+#[derive(Debug, Clone)]
+struct Sales {
+    earned: Counter,
+    forfeited: Counter,
+}
+
+impl Sales {
+    fn new(new: Register<'_>) -> prometheus::Result<Self> {
+        Ok(Self {
+            earned: new.register(Counter::new(
+                "sublet_wallet_earned_ctk_total",
+                "Lease earnings after fees, in tokens (10^18 base units). Pay that an offer burns is not counted.",
+            )?)?,
+            forfeited: new.register(Counter::new(
+                "sublet_wallet_forfeited_ctk_total",
+                "What the bonds of sold leases have lost to forfeits and uptime credits, counted when a lease ends.",
+            )?)?,
+        })
     }
 }
 

@@ -367,7 +367,7 @@ async fn note_lease_event(core: &Core, id: B256, logged: &LoggedEvent) -> Result
         }
     })?;
     if let Some(lease) = noted.filter(|_| is_new) {
-        core.counters.lease_event(core.account.maker(), &lease.view, &logged.event);
+        core.counters.lease_event(core.account.maker(), &lease, &logged.event);
     }
     Ok(())
 }

@@ -22,6 +22,8 @@ use crate::{clock, dice};
 
 pub(crate) const BASE_FEE: u64 = 1_000_000_000;
 pub(crate) const GAS_LIMIT: u64 = 30_000_000;
+/// Wei that a new account gets.
+pub(crate) const AMPLE_GAS: u128 = 10_u128.pow(22);
 /// No reorganisation replaces more blocks.
 pub(crate) const FINALITY: u64 = 4;
 
@@ -80,7 +82,7 @@ impl FakeChain {
 
     /// Gives a new account ample gas money.
     pub(crate) fn fund(&mut self, address: Address) {
-        self.set_gas(address, 10_u128.pow(22));
+        self.set_gas(address, AMPLE_GAS);
     }
 
     /// Sets an account's native balance from the next block on.

@@ -1,4 +1,4 @@
-//! After all users have ended everything: nothing is left, and the bills equal the chain.
+//! After all users have ended everything: nothing is left, and the bills and statements equal the chain.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +24,9 @@ pub(crate) async fn check_end(world: &World, limit: u64) -> anyhow::Result<()> {
     }
     for node in world.nodes() {
         check_bill(world, &node).await?;
+        if node.get::<Value>("status").await?["provider"] == true {
+            world.checked_earnings(&node, "from=0").await?;
+        }
         for job in node.get::<Vec<_>>("jobs").await? {
             super::jobs::check_job(world, &node, &job).await?;
         }

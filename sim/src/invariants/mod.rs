@@ -4,6 +4,7 @@ mod addresses;
 mod copies;
 mod credits;
 mod disks;
+mod earnings;
 mod end;
 mod functions;
 mod gas;

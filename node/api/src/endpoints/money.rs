@@ -8,6 +8,7 @@ use sublet_market::{
 
 use super::declare::endpoints;
 use crate::{
+    earnings::{Earnings, EarningsWanted},
     extras::{FocusOptions, FullBill, FullWallet},
     payments::FullTransaction,
     schema,
@@ -91,6 +92,12 @@ endpoints! {
     ///   `?currency=USD&rate=0.05&gas_rate=3000`
     /// - command: `sublet bill --focus`
     bill_focus(month: &str): GET "/v1/bills/{month}/focus", needs Read, query FocusOptions => Csv String;
+
+    /// A provider's net earnings in a period, and the other lines that make up the change in its balance
+    /// - response: [the statement](../providing/earnings.md) of the current month, of `?month=2026-11`, or of `?from=…&until=…`
+    ///   in Unix seconds
+    /// - command: `sublet provider earnings`
+    earnings(): GET "/v1/provider/earnings", needs Read, query EarningsWanted => Json Earnings;
 
     /// The most that leases may cost on one day, and what today's cost
     /// - response: `{"per_day", "today"}`, amounts; `per_day` is null without a budget

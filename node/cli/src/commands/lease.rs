@@ -188,6 +188,8 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         .row("role", lower_case(lease.role))
         .row("state", state_text(lease))
         .rows("size", extras.size.as_ref().map(values::describe))
+        .rows("stated speed", extras.speed.map(|speed| speed.claimed))
+        .rows("measured speed", extras.speed.and_then(super::offers::measured_speed))
         .rows("image", &extras.image)
         .rows("region", &lease.region)
         .rows("confidential", extras.confidential.map(confidential::describe))
@@ -204,6 +206,7 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         .rows("must start by", deadline)
         .rows("billing since", has_started.then(|| time(lease.started_at)))
         .rows("metered", has_started.then_some(metered))
+        .rows("net earnings", extras.net_earnings.map(super::earnings::signed))
         .rows("funded until", has_started.then(|| time(lease.funded_until)))
         .rows("your roles", lease.granted)
         .rows("instance", &lease.instance)
@@ -231,9 +234,10 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
 fn with_ending(facts: Facts, lease: &FullLease) -> Facts {
     let Some((end, why)) = lease.ended.as_ref().zip(end_text(lease)) else { return facts };
     let to_buyer: u128 = lease.events.iter().map(|e| bond_to_buyer(&e.event, lease.bond.0)).sum();
+    let burns = lease.events.iter().any(|it| matches!(it.event, MarketEvent::LeaseOpened { burn: true, .. }));
     facts
         .row("ended", format!("{why} at {}", time(end.at)))
-        .row("paid to the provider", end.paid.about())
+        .row(if burns { "provider's pay, burned" } else { "paid to the provider" }, end.paid.about())
         .row("fee, burned", end.fee.about())
         .row("forfeited, burned", end.burned.about())
         .row("refunded", end.refunded.about())

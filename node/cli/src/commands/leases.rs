@@ -179,6 +179,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
             _ => String::new(),
         })
         .optional("cost", 7, |lease| lease.metered.about())
+        .optional("net earnings", 7, |lease| or_empty(lease.extras.net_earnings.map(super::earnings::signed)))
         .optional("private address", 8, |lease| or_empty(lease.extras.private_address))
         .optional("role", 9, |lease| lower_case(lease.role))
         .optional("with", 10, |lease| match lease.role {

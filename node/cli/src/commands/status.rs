@@ -13,11 +13,11 @@ use sublet_api::{
 };
 use sublet_base::wall;
 
-use super::{leases::is_open, money, volumes};
+use super::{earnings::signed, leases::is_open, money, volumes};
 use crate::{
     context::{Context, optional},
     errors::Shown,
-    formats::condition,
+    formats::{LeaseEarnings, condition},
     offline::native::Native,
     output::{note, price},
     table::Facts,
@@ -38,7 +38,7 @@ struct Side {
     /// Base units a second, of all together.
     #[serde(with = "sublet_market::text_number")]
     rate: u64,
-    /// Spent or earned so far.
+    /// Spent so far, or the net earnings unless they are a loss.
     total: Amount,
 }
 
@@ -51,6 +51,7 @@ pub(crate) struct Standing {
     wallet: Option<Wallet>,
     rents: Side,
     sells: Side,
+    earnings: LeaseEarnings,
     offers: usize,
     /// What a provider has promised beside its leases.
     obligations: Vec<Obligation>,
@@ -207,8 +208,9 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let (mut offers, mut volumes, mut obligations) = (0, Vec::new(), Vec::new());
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node).into_iter().map(FullCondition::from));
-        volumes = volumes::wait::all(client).await?;
-        needs.extend(of_results(context, client).await.map(FullCondition::from));
+        let (all_volumes, results) = tokio::join!(volumes::wait::all(client), of_results(context, client));
+        volumes = all_volumes?;
+        needs.extend(results.map(FullCondition::from));
         if node.provider && context.remote().is_none_or(|remote| remote.rights.budget.is_none()) {
             let mine = client.offers(&OffersWanted::default()).await?;
             let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
@@ -220,8 +222,11 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     }
     needs.sort_by_key(|need| std::cmp::Reverse(need.severity));
     let well = needs.iter().all(|need| need.severity == Severity::Note);
-    let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
-    Ok(Standing { well, node, wallet, rents, sells, offers, obligations, volumes, needs })
+    let earnings = LeaseEarnings::of(&leases, context.deployment().ok().map(|it| it.params).as_ref());
+    let rents = Side { total: spent(&leases), ..running_as(&leases, Role::Buyer) };
+    let sells =
+        Side { total: Amount(earnings.net.0.max(0).unsigned_abs()), ..running_as(&leases, Role::Provider) };
+    Ok(Standing { well, node, wallet, rents, sells, earnings, offers, obligations, volumes, needs })
 }
 
 /// The wallet, unless a node runs and waits for its chain: nobody knows then what there is.
@@ -358,25 +363,36 @@ async fn of_selling(
     Ok(needs)
 }
 
-/// What was paid, or earned, by all leases of one side.
-fn side(leases: &[FullLease], role: Role) -> Side {
+/// The machines of one side that run or start.
+fn running_as(leases: &[FullLease], role: Role) -> Side {
     let mut side = Side::default();
-    for lease in leases.iter().filter(|lease| lease.role == role) {
-        let amount = match (&lease.ended, role) {
-            (None, _) if !is_open(lease) => lease.metered.0,
-            (None, _) => {
-                side.machines += 1;
-                side.rate = side.rate.saturating_add(if lease.is_reserved() { 0 } else { lease.rate });
-                lease.metered.0
-            }
-            (Some(end), Role::Buyer) => {
-                end.paid.0 + end.fee.0 + end.penalty.0 + lease.forfeited(end.burned.0, end.bond_to_provider.0)
-            }
-            (Some(end), Role::Provider) => end.paid.0,
-        };
-        side.total = Amount(side.total.0.saturating_add(amount));
+    for lease in leases.iter().filter(|lease| lease.role == role && lease.ended.is_none() && is_open(lease)) {
+        side.machines += 1;
+        side.rate = side.rate.saturating_add(if lease.is_reserved() { 0 } else { lease.rate });
     }
     side
+}
+
+/// What all bought leases have cost so far.
+fn spent(leases: &[FullLease]) -> Amount {
+    let costs = leases.iter().filter(|lease| lease.role == Role::Buyer).map(|lease| match &lease.ended {
+        None => lease.metered.0,
+        Some(end) => {
+            end.paid.0 + end.fee.0 + end.penalty.0 + lease.forfeited(end.burned.0, end.bond_to_provider.0)
+        }
+    });
+    Amount(costs.fold(0, u128::saturating_add))
+}
+
+/// The net earnings, and the two amounts by which the balance lags behind the running leases.
+fn earned(earnings: &LeaseEarnings) -> String {
+    let unclaimed = earnings.unclaimed.filter(|amount| amount.0 != 0);
+    let parts = [
+        Some(format!("{} net from leases", signed(earnings.net))),
+        unclaimed.map(|amount| format!("{} not yet claimed", signed(amount))),
+        (earnings.bonds.0 > 0).then(|| format!("{} locked in bonds", earnings.bonds.about())),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 pub(crate) fn text(standing: &Standing, native: Native) -> String {
@@ -396,13 +412,15 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
         0 => "nothing".to_owned(),
         count => format!("{count} for {}", price(side.rate)),
     };
-    let Standing { rents, sells, offers, .. } = standing;
-    let is_seller = standing.node.as_ref().is_some_and(|node| node.provider) || sells.total.0 > 0;
-    let sold = format!("{}; {} earned so far; {offers} offer(s)", machines(sells), sells.total.about());
+    let Standing { rents, sells, earnings, offers, .. } = standing;
+    let has_sold = earnings.net.0 != 0 || sells.machines > 0;
+    let is_seller = standing.node.as_ref().is_some_and(|node| node.provider) || has_sold;
+    let sold = format!("{}; {offers} offer(s)", machines(sells));
     let facts = Facts::of("node", node)
         .rows("money", money)
         .row("rented", format!("{}; {} spent so far", machines(rents), rents.total.about()))
         .rows("sold", is_seller.then_some(sold))
+        .rows("earned", is_seller.then(|| earned(earnings)))
         .rows("promised", standing.obligations.iter().map(|one| &one.what))
         .rows("volume", standing.volumes.iter().map(volumes::text::summary));
     let needs = lines(&standing.needs).into_iter().map(|need| {
@@ -452,15 +470,27 @@ mod tests {
             "bond_to_provider": "0", "penalty": "5"
         }});
         let leases = [lease("buyer", ended.clone()), lease("buyer", json!({})), lease("provider", ended)];
-        let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
-        assert_eq!((rents.machines, rents.rate, rents.total), (1, 10, Amount(176)));
-        assert_eq!((sells.machines, sells.rate, sells.total), (0, 0, Amount(100)));
+        let rents = running_as(&leases, Role::Buyer);
+        assert_eq!((rents.machines, rents.rate, spent(&leases)), (1, 10, Amount(176)));
+        assert_eq!(running_as(&leases, Role::Provider).machines, 0);
+    }
+
+    #[test]
+    fn the_rent_of_a_running_lease_is_not_called_earned() {
+        let running =
+            json!({ "rate": (TOKEN / 1_000).to_string(), "metered_seconds": 100, "bond": TOKEN.to_string() });
+        let earnings = LeaseEarnings::of(&[lease("provider", running)], Some(&Default::default()));
+        assert_eq!(
+            earned(&earnings),
+            "0 CTK net from leases; 0.099 CTK not yet claimed; 1 CTK locked in bonds"
+        );
     }
 
     #[test]
     fn a_lease_whose_end_awaits_confirmation_is_not_rented() {
-        let rents = side(&[lease("buyer", json!({ "state": "ended" }))], Role::Buyer);
-        assert_eq!((rents.machines, rents.rate, rents.total), (0, 0, Amount(50)));
+        let leases = [lease("buyer", json!({ "state": "ended" }))];
+        let rents = running_as(&leases, Role::Buyer);
+        assert_eq!((rents.machines, rents.rate, spent(&leases)), (0, 0, Amount(50)));
     }
 
     #[test]
@@ -469,7 +499,7 @@ mod tests {
             "reason": "aborted", "at": 1, "paid": "0", "fee": "0", "burned": "600", "refunded": "4000",
             "bond_to_provider": "0", "penalty": "0"
         }});
-        assert_eq!(side(&[lease("buyer", never_started)], Role::Buyer).total, Amount(0));
+        assert_eq!(spent(&[lease("buyer", never_started)]), Amount(0));
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl AwsCommand {
 }
 
 /// Gives listings that count a dollar as one token their prices at the feed's rate.
-async fn convert(context: &Context, estimates: &mut [Estimate]) -> anyhow::Result<()> {
+pub(super) async fn convert(context: &Context, estimates: &mut [Estimate]) -> anyhow::Result<()> {
     let (config, chain) = (Config::load(&context.home)?, context.reader().await?);
     let feed = sublet_daemon::price_feed::read(&chain, &config.price_feed).await;
     let rate = feed.usd_per_token.with_context(|| {
@@ -95,7 +95,7 @@ fn policy(context: &Context, settings: &AwsConfig) -> anyhow::Result<()> {
 }
 
 /// A row for each kind of instance, and then its costs.
-fn plan(estimates: &[Estimate]) -> String {
+pub(super) fn plan(estimates: &[Estimate]) -> String {
     let hourly = |dollars: Dollars| format!("${:.4}/h", number(dollars));
     let table = Table::of(estimates)
         .column("region", |one| &one.listing.region)
@@ -116,7 +116,7 @@ fn month(estimate: &Estimate) -> String {
     let listing = &estimate.listing;
     let monthly = |hourly: Dollars| format!("${:.2}", number(hourly) * HOURS_PER_MONTH);
     let mut text = format!(
-        "a month of one {} in {} brings {}; AWS bills: instance {}, address {}, disk {}, egress {}",
+        "a month of one {} in {} brings {} before the market's fee; AWS bills: instance {}, address {}, disk {}, egress {}",
         listing.instance_type,
         listing.region,
         monthly(listing.price),

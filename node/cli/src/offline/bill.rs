@@ -9,7 +9,7 @@ use serde::Serialize;
 use sublet_api::{
     extras::FullBill,
     pricing::PriceFeedInfo,
-    types::{Amount, BillTotal, Change, LeaseInfo},
+    types::{Amount, BillTotal, Change, LeaseInfo, Role},
 };
 use sublet_base::wall;
 use sublet_chain::Chain;
@@ -183,7 +183,10 @@ fn list(room: Room, bill: &FullBill) -> String {
         .optional("labels", 3, |row| &row.labels)
         .optional("gas", 2, |row| gas(row.gas_wei))
         .optional("transaction", 4, |row| room.hex(row.tx));
-    format!("{table}\n\n{}{}", totals(bill), rate_note())
+    let has_sold = bill.lines.iter().any(|line| line.role == Role::Provider);
+    let hint =
+        if has_sold { "\n\n`sublet provider earnings` shows the net earnings, and all gas" } else { "" };
+    format!("{table}\n\n{}{hint}{}", totals(bill), rate_note())
 }
 
 /// Nothing that is 0.

@@ -6,6 +6,7 @@
 
 mod costs;
 mod currency;
+pub(crate) mod earnings;
 mod focus;
 mod month;
 mod reservations;
@@ -25,6 +26,7 @@ use sublet_market::{
 
 pub use self::{
     currency::{Currency, CurrencyError},
+    earnings::LeaseEarnings,
     focus::focus,
     month::{InvalidMonth, Month},
     table::{labels, rows, separated},
@@ -49,11 +51,8 @@ pub async fn make(
     payers: &[Address],
 ) -> Result<FullBill, ChainError> {
     let (from, until) = month.bounds();
-    let may_have_run = |lease: &&LeaseInfo| {
-        lease.ended.is_none() || lease.events.iter().any(|logged| logged.timestamp >= from)
-    };
-    let judged = with_arbiter(leases, chain).await?;
-    let (started, first) = ids_and_first_block(judged.iter().copied().filter(may_have_run));
+    let judged = with_arbiter(&Vec::from_iter(leases), chain).await?;
+    let (started, first) = ids_and_first_block(judged.iter().copied().filter(|it| may_have_run(it, from)));
     let penalties = chain.history().penalties(&started, first, from..until).await?;
     let (mut lines, compensations) = lines(leases, &penalties, month);
     let transactions: BTreeSet<B256> = lines.iter().map(|line| line.tx).collect();
@@ -80,8 +79,8 @@ pub async fn make(
     let bill = Bill { month: month.to_string(), from, until, symbol, lines, total };
     let (reservations, forfeits) = match payers.first() {
         Some(wallet) => (
-            reservations::lines(chain, *wallet, month).await?,
-            reservations::forfeits(chain, *wallet, month).await?,
+            reservations::lines(chain, *wallet, from..until).await?,
+            reservations::forfeits(chain, *wallet, from..until).await?,
         ),
         None => (Vec::new(), Vec::new()),
     };
@@ -92,13 +91,17 @@ pub async fn make(
     }))
 }
 
+fn may_have_run(lease: &LeaseInfo, since: u64) -> bool {
+    lease.ended.is_none() || lease.events.iter().any(|logged| logged.timestamp >= since)
+}
+
 /// Only these leases have payments outside their own events, which must be found in the chain's logs.
-async fn with_arbiter<'a>(leases: &'a [LeaseInfo], chain: &Chain) -> Result<Vec<&'a LeaseInfo>, ChainError> {
+async fn with_arbiter<'a>(leases: &[&'a LeaseInfo], chain: &Chain) -> Result<Vec<&'a LeaseInfo>, ChainError> {
     let mut judged = Vec::new();
     for part in leases.chunks(LEASES_AT_ONCE) {
         let seen = chain.uptime().judged_leases(part.iter().map(|lease| lease.id).collect()).await?;
         judged.extend(
-            part.iter().zip(seen).filter(|(_, (_, arbiter))| !arbiter.is_zero()).map(|(lease, _)| lease),
+            part.iter().zip(seen).filter(|(_, (_, arbiter))| !arbiter.is_zero()).map(|(lease, _)| *lease),
         );
     }
     Ok(judged)

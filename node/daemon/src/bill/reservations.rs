@@ -1,6 +1,9 @@
-//! What reservations have moved in a month. They are paid from the wallet, so they are no lines of the free balance.
+//! What reservations have moved in a period. They are paid from the wallet, so they are no lines of the free balance.
 
-use std::collections::{HashMap, hash_map::Entry};
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    ops::Range,
+};
 
 use alloy_primitives::Address;
 use sublet_api::{
@@ -9,15 +12,14 @@ use sublet_api::{
 };
 use sublet_chain::{Chain, ChainError, ReservationCharge as Moved};
 
-use super::Month;
-
 pub(super) async fn lines(
     chain: &Chain,
     wallet: Address,
-    month: Month,
+    time: Range<u64>,
 ) -> Result<Vec<ReservationLine>, ChainError> {
-    let ((from, until), mut providers, mut lines) = (month.bounds(), HashMap::new(), Vec::new());
-    for payment in chain.reservations().reservation_payments(wallet, from..until).await? {
+    let mut providers = HashMap::new();
+    let mut lines = Vec::new();
+    for payment in chain.reservations().reservation_payments(wallet, time).await? {
         let provider = match providers.entry(payment.series) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => *new.insert(
@@ -43,10 +45,10 @@ pub(super) async fn lines(
 pub(super) async fn forfeits(
     chain: &Chain,
     wallet: Address,
-    month: Month,
+    time: Range<u64>,
 ) -> Result<Vec<ReservationLine>, ChainError> {
-    let losses = chain.reservations().reservation_losses(wallet, month.bounds().0).await?;
-    let burned = losses.into_iter().filter(|loss| loss.burned > 0 && month.has(loss.at));
+    let losses = chain.reservations().reservation_losses(wallet, time.start).await?;
+    let burned = losses.into_iter().filter(|loss| loss.burned > 0 && time.contains(&loss.at));
     let lines = burned.map(|loss| ReservationLine {
         at: loss.at,
         charge: ReservationCharge::Bond,

@@ -1,4 +1,4 @@
-//! Bills, the budget, and the rate at which they are shown in dollars.
+//! Bills, earnings, the budget, and the rate at which they are shown in dollars.
 
 use axum::{
     Json,
@@ -7,10 +7,12 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use sublet_api::{
+    earnings::{Earnings, EarningsWanted},
     extras::{FocusOptions, FullBill},
     pricing::PriceFeedInfo,
     types::{Amount, BudgetInfo, SetBudget},
 };
+use sublet_core::follower::applied_block;
 use sublet_market::budget::Budget;
 
 use super::error::{ApiError, Reply};
@@ -23,6 +25,29 @@ pub(super) async fn show(State(state): State<ApiState>, Path(month): Path<String
     let mut bill = make(&state, &month).await?;
     bill.extras.price_feed = crate::price_feed::for_bill(&state.core.chain, &state.config.price_feed).await;
     Ok(Json(bill))
+}
+
+pub(super) async fn earnings(
+    State(state): State<ApiState>,
+    Query(wanted): Query<EarningsWanted>,
+) -> Reply<Earnings> {
+    let core = &state.core;
+    let (from, until) = match (wanted.month, wanted.from, wanted.until) {
+        (None, None, None) => Month::of(core.now()).bounds(),
+        (Some(month), None, None) => month.parse::<Month>().map_err(ApiError::invalid)?.bounds(),
+        (None, from, until) => (from.unwrap_or(0), until.unwrap_or(u64::MAX)),
+        (Some(_), ..) => return Err(ApiError::invalid("give either a month, or from and until")),
+    };
+    if from >= until {
+        return Err(ApiError::invalid("the period is empty: its end must be later than its start"));
+    }
+    // The block first: the leases then have all of its events.
+    let confirmed = applied_block(core)?;
+    let leases = state.records().all_detailed()?;
+    let period = core.chain.history().period(from, until, confirmed).await?;
+    let account = core.account.maker();
+    let statement = bill::earnings::statement(&leases, &period, &core.chain, account, &state.config);
+    Ok(Json(Box::pin(statement).await?))
 }
 
 pub(super) async fn price_feed(State(state): State<ApiState>) -> Json<PriceFeedInfo> {

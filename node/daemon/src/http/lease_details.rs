@@ -5,13 +5,14 @@ use sublet_api::{
     confidential::Confidentiality,
     extras::FullLease,
     providers::short_name,
+    speed::LeaseSpeed,
     types::{LeaseInfo, Role},
 };
-use sublet_market::{Traits, interruptible::notice_of};
-use sublet_store::{LeaseEnd, Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_market::{Traits, interruptible::notice_of, speed::Speed};
+use sublet_store::{LeaseEnd, Promise, PublicAddress, Purchase, SpeedCheck, Store, StoreError};
 use sublet_trust::confidential::{Attestation, launch_of};
 
-use crate::notices;
+use crate::{bill::earnings, notices};
 
 /// This node's own record of a lease. It has at most one of them.
 pub(super) struct Trade {
@@ -21,6 +22,8 @@ pub(super) struct Trade {
     pub(super) is_reclaiming: bool,
     /// Of a confidential machine that this node has rented and verified.
     attestation: Option<Attestation>,
+    /// Of a machine that this node has rented and tested.
+    speed_check: Option<SpeedCheck>,
 }
 
 impl Trade {
@@ -29,13 +32,20 @@ impl Trade {
             Role::Buyer => {
                 let purchase = store.find::<Purchase>(id.as_slice())?;
                 let attestation = purchase.as_ref().map(|it| Attestation::of(store, it)).transpose()?;
-                Self { purchase, promise: None, is_reclaiming: false, attestation: attestation.flatten() }
+                Self {
+                    purchase,
+                    promise: None,
+                    is_reclaiming: false,
+                    attestation: attestation.flatten(),
+                    speed_check: store.get(id.as_slice())?,
+                }
             }
             Role::Provider => Self {
                 purchase: None,
                 promise: store.find(id.as_slice())?,
                 is_reclaiming: notices::is_reclaiming(store, id)?,
                 attestation: None,
+                speed_check: None,
             },
         })
     }
@@ -54,6 +64,8 @@ fn confidentiality(attestation: Option<&Attestation>, offer: Option<&Traits>) ->
 /// `addresses` may include those of other leases.
 pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicAddress]) -> FullLease {
     let mut full = FullLease::from(lease);
+    full.extras.resold_as = trade.purchase.as_ref().and_then(|it| Some(it.serves?.lease));
+    full.extras.net_earnings = earnings::net_of(&full);
     let (lease, extras) = (&full.base, &mut full.extras);
     extras.provider_name = short_name(lease.provider);
     extras.isolated = lease.ended.is_none()
@@ -68,13 +80,14 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
     }
     if let Some(purchase) = &trade.purchase {
         let offer = purchase.offer.as_ref().map(|offer| &offer.order.traits);
+        let delivered = trade.speed_check.as_ref().filter(|it| it.is_final).and_then(|it| it.delivered);
+        extras.speed = offer.and_then(Speed::of).map(|claimed| LeaseSpeed::new(claimed, delivered));
         extras.confidential =
             launch_of(&purchase.manifest).map(|_| confidentiality(trade.attestation.as_ref(), offer));
     }
     let Some(purchase) = trade.purchase.as_ref().filter(|it| !it.adopted) else { return full };
     if !purchase.is_storage() {
-        // The offer's unit is what runs, and may be more than the bid asked for.
-        let unit = purchase.offer.as_ref().map_or(purchase.spec.unit, |offer| offer.order.unit);
+        let unit = purchase.sold_unit().unwrap_or(purchase.spec.unit);
         extras.size = unit.checked_mul(purchase.spec.units);
         extras.image = Some(purchase.manifest.image.clone());
         extras.notice = purchase.notice();

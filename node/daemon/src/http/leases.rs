@@ -51,6 +51,11 @@ impl Records<'_> {
         self.newest_first()?.into_iter().map(|lease| info(self, lease)).collect()
     }
 
+    /// The same with their details.
+    pub(super) fn all_detailed(&self) -> Result<Vec<FullLease>, StoreError> {
+        self.page(&LeasesWanted::default(), |_| true)
+    }
+
     /// A lease with what the store knows of its machine.
     pub fn detailed(&self, lease: LeaseInfo) -> Result<FullLease, StoreError> {
         let trade = Trade::read(self.store, lease.id, lease.role)?;
@@ -321,7 +326,11 @@ fn info_of(
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
     let warning = match purchase {
         Some(purchase) => warning(records, &lease, purchase),
-        None => providers_warning(promise.as_ref(), *is_reclaiming).filter(|_| lease.end.is_none()),
+        None => providers_warning(promise.as_ref(), *is_reclaiming)
+            .or_else(|| {
+                promise.as_ref().and_then(|_| notices::own_window(records.store, &lease, records.now))
+            })
+            .filter(|_| lease.end.is_none()),
     };
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());
@@ -412,7 +421,9 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
     });
     let notice = notice_given(records, purchase);
     let isolated = purchase.isolated.then(|| notices::ISOLATED.to_owned());
-    let warnings: Vec<String> = [notice, isolated, machine, stopped, funds].into_iter().flatten().collect();
+    let window = notices::window_warning(records.store, purchase, lease, records.now);
+    let warnings: Vec<String> =
+        [notice, isolated, machine, stopped, funds, window].into_iter().flatten().collect();
     (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 
