@@ -36,7 +36,9 @@ const fn remedy(code: DeclineCode) -> Option<&'static str> {
         Code::ProviderFunds | Code::Rule(Rule::ProviderFunded) => {
             Some("add tokens for the bonds that buyers want, or gas: sublet wallet balance")
         }
-        Code::BuyerPoints => Some("to sell to these buyers, lower provider.min_buyer_points in node.toml"),
+        Code::BuyerPoints => Some(
+            "to sell to these buyers, lower provider.min_buyer_points or relax [provider.newcomers] in node.toml",
+        ),
         Code::Rule(Rule::Credentials) => {
             Some("to sell to these buyers, require fewer credentials in node.toml")
         }

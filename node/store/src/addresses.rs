@@ -164,6 +164,17 @@ pub struct HostedRoute {
     /// The node of the other ingress that serves its domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sibling: Option<B256>,
+    /// The buyer of its lease. Older releases did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub buyer: Option<Address>,
+}
+
+impl HostedRoute {
+    /// The account that has set it.
+    #[must_use]
+    pub fn account(&self) -> Option<Address> {
+        self.function.as_ref().map(|function| function.account).or(self.buyer)
+    }
 }
 
 /// A function that this node's ingress serves.

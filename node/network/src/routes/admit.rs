@@ -2,17 +2,19 @@
 
 use std::io;
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use sublet_chain::LeaseHistory;
+use sublet_core::EngineError;
 use sublet_market::{
     LeaseState, Ticket, Voucher,
     inquiry::Reply,
     route::{Route, RouteStatus, host_label, ownership_record},
 };
+use sublet_provider::blocks;
 use sublet_store::{ChainLease, HostedRoute, Promise};
 
 use super::{
-    Routes,
+    Routes, blockable,
     functions::new_function,
     replies::{not_now, refused},
 };
@@ -48,35 +50,30 @@ impl Routes {
         let name = host_label(buyer, &route.label);
         let before = self.core.store.get::<HostedRoute>(name.as_bytes()).map_err(not_now)?;
         let has_sibling_changed = before.as_ref().is_some_and(|hosted| hosted.sibling != sibling);
+        let known = before.as_ref().and_then(HostedRoute::account);
         let before = before.map(|hosted| hosted.route);
         let mut status = RouteStatus::default();
         (status.host, status.tls, status.port) = (self.host(&name), self.settings.tls, self.settings.port);
         status.is_gateway = self.settings.gateway_routes > 0;
         self.check_names(&status.host, &route)?;
-        match (&route.ticket, &voucher) {
-            (_, Some(_)) if self.settings.functions == 0 => return Err(refused("it serves no functions")),
-            (ticket, Some(_)) if ticket.is_some() || route.passthrough || !route.is_function() => {
-                return Err(refused("a function has no lease, ticket or passthrough"));
-            }
-            (_, Some(_)) if before.as_ref().is_some_and(Route::is_function) => {}
-            (_, Some(voucher)) => self.check_owner(buyer, voucher).await?,
-            (None, None) => self.check_own(buyer, &route)?,
-            (Some(_), None) if !status.is_gateway => return Err(refused("it serves only its own machines")),
-            (Some(_), None) if before.as_ref() == Some(&route) => {}
-            (Some(ticket), None) => self.check_remote(buyer, &route, ticket).await?,
-        }
+        let account = self.check_right(buyer, &route, voucher.as_ref(), before.as_ref()).await?.or(known);
         let is_verified = before.as_ref().is_some_and(|before| before.domain == route.domain);
         if let Some(domain) = route.domain.as_ref().filter(|_| !is_verified) {
             status.problem = self.verify(buyer, domain).await.err().map(|error| error.to_string());
             route.domain.take_if(|_| status.problem.is_some());
         }
         if before.as_ref() != Some(&route) || has_sibling_changed {
-            self.put(HostedRoute {
+            let hosted = HostedRoute {
                 name,
                 route: route.clone(),
                 function: voucher.map(|it| new_function(it.account, before.as_ref())),
                 sibling,
-            })?;
+                buyer: account.filter(|_| !route.is_function()),
+            };
+            if Box::pin(self.is_barred(&hosted)).await.map_err(not_now)? {
+                return Err(refused("its operator has blocked your account"));
+            }
+            self.put(hosted)?;
             tracing::info!(host = status.host, domain = route.domain, lease = %route.lease, "a route is set");
         }
         let ips = async {
@@ -87,6 +84,38 @@ impl Routes {
         status.problem = status.problem.or(problem);
         status.has_domain = route.domain.is_some();
         Ok(Reply::Route(status))
+    }
+
+    /// Checks that the node `buyer` may have a route. Returns its account, unless the route `before` has shown that.
+    async fn check_right(
+        &self,
+        buyer: B256,
+        route: &Route,
+        voucher: Option<&Voucher>,
+        before: Option<&Route>,
+    ) -> Result<Option<Address>, Reply> {
+        match (&route.ticket, voucher) {
+            (_, Some(_)) if self.settings.functions == 0 => Err(refused("it serves no functions")),
+            (ticket, Some(_)) if ticket.is_some() || route.passthrough || !route.is_function() => {
+                Err(refused("a function has no lease, ticket or passthrough"))
+            }
+            (_, Some(_)) if before.is_some_and(Route::is_function) => Ok(None),
+            (_, Some(voucher)) => self.check_owner(buyer, voucher).await.map(|()| Some(voucher.account)),
+            (None, None) => self.check_own(buyer, route).map(Some),
+            (Some(_), None) if self.settings.gateway_routes == 0 => {
+                Err(refused("it serves only its own machines"))
+            }
+            (Some(_), None) if before == Some(route) => Ok(None),
+            (Some(ticket), None) => self.check_remote(buyer, route, ticket).await.map(Some),
+        }
+    }
+
+    /// Whether a block ends a route.
+    pub(super) async fn is_barred(&self, hosted: &HostedRoute) -> Result<bool, EngineError> {
+        match blockable(hosted) {
+            Some(account) => blocks::covers(&self.core, account).await,
+            None => Ok(false),
+        }
     }
 
     /// Has the certificates of a route's own `host` and of its domain issued, and returns what is wrong with them.
@@ -126,18 +155,22 @@ impl Routes {
         }
     }
 
-    pub(super) fn check_own(&self, buyer: B256, route: &Route) -> Result<(), Reply> {
+    /// Returns the account of the machine's buyer.
+    pub(super) fn check_own(&self, buyer: B256, route: &Route) -> Result<Address, Reply> {
         let promise = self.core.store.get::<Promise>(route.lease.as_slice()).map_err(not_now)?;
         let promise = promise.filter(|promise| promise.bid.order.node == buyer && promise.settled_at > 0);
-        let ports = promise
-            .ok_or_else(|| refused("no machine of yours runs here under this lease"))?
-            .open_ports()
-            .tcp;
-        if ports.contains(&route.port) { Ok(()) } else { Err(refused("the port is not open")) }
+        let promise = promise.ok_or_else(|| refused("no machine of yours runs here under this lease"))?;
+        let is_open = promise.open_ports().tcp.contains(&route.port);
+        if is_open { Ok(promise.bid.order.buyer) } else { Err(refused("the port is not open")) }
     }
 
-    /// Only the buyer of a paid machine gets a route to it, and only to that machine's provider.
-    pub(super) async fn check_remote(&self, buyer: B256, route: &Route, ticket: &str) -> Result<(), Reply> {
+    /// Only the buyer of a paid machine gets a route to it, and only to that machine's provider. Returns its account.
+    pub(super) async fn check_remote(
+        &self,
+        buyer: B256,
+        route: &Route,
+        ticket: &str,
+    ) -> Result<Address, Reply> {
         let ticket = ticket.parse::<Ticket>().map_err(refused)?;
         let id = route.lease;
         let view = self.core.chain.lease(id).await.map_err(not_now)?;
@@ -149,7 +182,11 @@ impl Routes {
         let lease = ChainLease { id, view, changed_at: None, events, end: None };
         let is_its = (ticket.lease, ticket.port) == (id, route.port)
             && (lease.buyer_node(), lease.provider_node()) == (Some(buyer), Some(ticket.provider));
-        if is_its { Ok(()) } else { Err(refused("the lease is not yours, or the ticket is not for it")) }
+        if is_its {
+            Ok(lease.view.buyer)
+        } else {
+            Err(refused("the lease is not yours, or the ticket is not for it"))
+        }
     }
 
     async fn verify(&self, buyer: B256, domain: &str) -> Result<(), Unverified> {

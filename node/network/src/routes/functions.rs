@@ -104,8 +104,8 @@ impl Routes {
                     (replica.port, replica.ticket) = (route.port, route.ticket.clone());
                     Ok(())
                 }
-                None => self.check_own(buyer, &route),
-                Some(ticket) => self.check_remote(buyer, &route, ticket).await,
+                None => self.check_own(buyer, &route).map(drop),
+                Some(ticket) => self.check_remote(buyer, &route, ticket).await.map(drop),
             };
             match checked {
                 Ok(()) => set.replicas.push(replica),

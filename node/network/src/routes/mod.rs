@@ -11,20 +11,23 @@ use std::{
     collections::{HashMap, HashSet},
     io,
     net::IpAddr,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
 use sublet_core::{Core, EngineError};
 use sublet_market::{LeaseState, TunnelRefusal, route};
-use sublet_provider::Provider;
+use sublet_provider::{Provider, blocks};
 use sublet_runtime::Runner;
 use sublet_store::{HostedFunction, HostedRoute};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 pub use self::{
@@ -101,6 +104,15 @@ pub struct Routes {
     siblings: Mutex<HashMap<String, Arc<Sibling>>>,
     /// Held while routes are changed. It has the host names that each lease has had, and under zero those of functions.
     changing: Mutex<HashMap<B256, HashSet<String>>>,
+    /// Whether the next sweep looks for routes of blocked sponsors' vouchers, which takes a call to the chain for each.
+    has_new_blocks: AtomicBool,
+    sweep_soon: Notify,
+}
+
+/// The account whose block ends a route. A route to a machine of this provider is part of its lease, and stays until that is
+/// isolated.
+fn blockable(hosted: &HostedRoute) -> Option<Address> {
+    hosted.account().filter(|_| hosted.function.is_some() || hosted.route.ticket.is_some())
 }
 
 impl Routes {
@@ -114,6 +126,8 @@ impl Routes {
             functions: Mutex::default(),
             siblings: Mutex::default(),
             changing: Mutex::default(),
+            has_new_blocks: AtomicBool::new(true),
+            sweep_soon: Notify::new(),
         };
         // Before the ingress listens, or its first clients would get 404. The first sweep repeats it, and reports a failure.
         let _ = routes.reload();
@@ -130,10 +144,56 @@ impl Routes {
             }
             self.sweep()
         };
-        Runner::every(SWEEP_EVERY, &stop).interruptible().run("the routes", pass).await;
+        Runner::every(SWEEP_EVERY, &stop)
+            .woken_by(&self.sweep_soon)
+            .interruptible()
+            .run("the routes", pass)
+            .await;
+    }
+
+    /// Ends the gateway routes and functions of blocked accounts at once, and soon those of their vouchers.
+    ///
+    /// # Errors
+    /// The store fails. The next sweep tries again.
+    pub fn apply_blocks(&self) -> Result<(), EngineError> {
+        self.has_new_blocks.store(true, Ordering::Relaxed);
+        self.sweep_soon.notify_one();
+        let _changing = self.changing.lock();
+        for hosted in self.core.store.all::<HostedRoute>()? {
+            if blockable(&hosted)
+                .map_or(Ok(false), |account| blocks::is_blocked(&self.core.store, account))?
+            {
+                self.core.store.remove::<HostedRoute>(hosted.name.as_bytes())?;
+            }
+        }
+        self.reload().map(drop)
+    }
+
+    async fn remove_barred(&self) -> Result<(), EngineError> {
+        for mut hosted in self.core.store.all::<HostedRoute>()? {
+            if hosted.account().is_none() {
+                // An older release has stored it.
+                let buyer = self.core.chain.lease(hosted.route.lease).await?.buyer;
+                let lease = hosted.route.lease;
+                hosted.buyer = Some(buyer);
+                self.core.store.update::<HostedRoute>(hosted.name.as_bytes(), |now| {
+                    now.buyer = now.buyer.or((now.route.lease == lease).then_some(buyer));
+                })?;
+            }
+            if self.is_barred(&hosted).await? {
+                let _changing = self.changing.lock();
+                self.core.store.remove::<HostedRoute>(hosted.name.as_bytes())?;
+                self.reload()?;
+            }
+        }
+        Ok(())
     }
 
     async fn sweep(&self) -> Result<(), EngineError> {
+        if self.has_new_blocks.swap(false, Ordering::Relaxed) {
+            let removed = Box::pin(self.remove_barred()).await;
+            removed.inspect_err(|_| self.has_new_blocks.store(true, Ordering::Relaxed))?;
+        }
         self.remove_abandoned().await?;
         let mut leases: Vec<B256> = {
             let changing = self.changing.lock();

@@ -22,8 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Client, Gate, Places};
-use crate::each_block::EachBlock;
-use crate::hooks::ProviderHook;
+use crate::{blocks, each_block::EachBlock, hooks::ProviderHook};
 
 /// Who asks for it has so much money in the Market as this many seconds of the unit cost, unless he is a validator.
 const PAID_SECONDS: u128 = 600;
@@ -97,7 +96,7 @@ impl Granted {
         Err(TunnelRefusal::NotGranted)
     }
 
-    /// Validators may, and whoever has money enough to rent one.
+    /// Validators may, and whoever has money enough to rent one and is not blocked.
     pub(super) async fn may_try(
         &self,
         node: B256,
@@ -112,6 +111,9 @@ impl Granted {
             NoRole::NotGranted(_) => TunnelRefusal::NotGranted,
             NoRole::Unknown(_) => TunnelRefusal::Busy,
         })?;
+        if blocks::covers(&self.core, voucher.account).await.map_err(|_| TunnelRefusal::Busy)? {
+            return Err(TunnelRefusal::NotGranted);
+        }
         let maker = self.core.refresh_maker(voucher.account).await.map_err(|_| TunnelRefusal::Busy)?;
         let price = u128::from(offer.price_per_second).saturating_mul(PAID_SECONDS);
         if maker.free >= price { Ok(()) } else { Err(TunnelRefusal::NotGranted) }
