@@ -19,6 +19,12 @@ const INSIDE: &str = "SUBLET_TEST_HOST";
 pub const HOST: &str = "203.0.113.2";
 /// Somebody on the internet.
 pub const SERVER: &str = "203.0.113.10";
+/// The host's IPv6 address, somebody in another subnet of its site, and somebody on the internet.
+pub const HOST6: &str = "2a00:db8:1:1::2";
+/// See [`HOST6`].
+pub const NEIGHBOUR6: &str = "2a00:db8:1:2::7";
+/// See [`HOST6`].
+pub const SERVER6: &str = "2a00:db8:2::10";
 /// On these, the server says a word.
 const WORD_PORTS: &str = "22, 25, 80, 443, 445, 8080";
 /// From this one it sends without end; the next takes what it gets, and says so when it has all.
@@ -61,6 +67,16 @@ for port in (WORDS, SOURCE, SINK, VISITOR):
     threading.Thread(target=serve, args=(s, port), daemon=True).start()
 print("ready", flush=True)
 names()
+"#;
+
+/// Says its word over IPv6.
+const PLAY6: &str = r#"
+import select, socket
+ports = [socket.create_server(("::", port), family=socket.AF_INET6) for port in (25, 80)]
+print("ready", flush=True)
+while True:
+    for s in select.select(ports, [], [])[0]:
+        with s.accept()[0] as c: c.sendall(b"reached\n")
 "#;
 
 /// One package, `greeting`, whose program says a word; and the list by which apt finds it.
@@ -156,6 +172,42 @@ impl Internet {
         ))
     }
 
+    /// Adds IPv6. The server outside is [`SERVER6`], [`NEIGHBOUR6`] and `more`. It says its word on ports 25 and 80, as does
+    /// this host at [`HOST6`].
+    ///
+    /// # Errors
+    /// The kernel has no IPv6.
+    pub fn add_ipv6(&mut self, more: &[&str]) -> anyhow::Result<()> {
+        let pid = self.servers.first().context("nobody is outside")?.id().to_string();
+        run(&format!(
+            "ip address add {HOST6}/64 dev eth0 nodad; ip route add default via fe80::1 dev eth0
+            there() {{ nsenter --target {pid} --net ip \"$@\"; }}
+            there address add fe80::1/64 dev eth0 nodad; there route add {HOST6} dev eth0
+            for a in {SERVER6} {NEIGHBOUR6} {}; do there address add $a/128 dev eth0 nodad; done",
+            more.join(" ")
+        ))?;
+        for target in [pid, std::process::id().to_string()] {
+            let mut server = Command::new("setpriv");
+            server.args([
+                "--pdeathsig",
+                "KILL",
+                "nsenter",
+                "--target",
+                &target,
+                "--net",
+                "python3",
+                "-c",
+                PLAY6,
+            ]);
+            let mut server = server.stdout(Stdio::piped()).spawn()?;
+            let output = server.stdout.take();
+            self.servers.push(server);
+            let ready = BufReader::new(output.context("no output")?).lines().next().transpose()?;
+            ensure!(ready.as_deref() == Some("ready"), "the server for IPv6 has not come up");
+        }
+        Ok(())
+    }
+
     /// Gives the server outside one address more, of this host's public network.
     ///
     /// # Errors
@@ -215,7 +267,7 @@ pub fn sources_list() -> String {
     format!("deb [trusted=yes] http://{PACKAGES}/ ./\n")
 }
 
-fn run(script: &str) -> anyhow::Result<()> {
+pub(crate) fn run(script: &str) -> anyhow::Result<()> {
     let script = format!("set -e; export PATH=$PATH:/usr/sbin:/sbin\n{script}");
     let done = Command::new("sh").args(["-c", &script]).status()?;
     ensure!(done.success(), "the networks could not be made: {done}");

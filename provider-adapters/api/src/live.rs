@@ -50,6 +50,12 @@ pub trait LiveMover: Send + Sync {
     /// There is no such machine, or it has something that cannot move while it runs.
     async fn form(&self, lease: B256) -> Result<Form, AdapterError>;
 
+    /// The form of other machines that can take the place of an expected one of `form`. Hosts compare forms for equality, so
+    /// the destination asks with each.
+    fn other_form(&self, _form: &Form) -> Option<Form> {
+        None
+    }
+
     /// By what the machine is known, and how much of it there is.
     ///
     /// # Errors

@@ -5,13 +5,16 @@
 
 mod capabilities;
 
-use std::{future::Future, sync::Arc};
+use std::{
+    future::Future,
+    sync::{Arc, Mutex},
+};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, Instance, InstanceState, LeaseOrder, Owner,
-    backend::{Backend, Capabilities},
+    backend::{Backend, Capabilities, FlowGap},
 };
 use sublet_base::failpoint;
 use sublet_market::{
@@ -24,11 +27,12 @@ use crate::{
     arch::Arch,
     capacity, confidential,
     config::{Accel, HypervisorConfig},
-    gpu, host, image, limits, own,
+    gpu, host, image, ipv6, limits, own,
     reach::Way,
     section::HypervisorSection,
     shared::{Shared, joined},
     state::{Record, StateDir, Wanted},
+    tap::Taps,
     transfer,
     warm::templates::Templates,
     watchdog,
@@ -38,6 +42,8 @@ use crate::{
 #[derive(Debug)]
 pub struct Hypervisor {
     shared: Arc<Shared>,
+    /// What was missing from the flows that were last taken.
+    flow_gaps: Mutex<Vec<FlowGap>>,
 }
 
 impl Hypervisor {
@@ -71,9 +77,13 @@ impl Hypervisor {
         owner: Owner,
         snapshots: usize,
     ) -> Result<Self, AdapterError> {
-        let HypervisorSection { config, confidential } = section;
+        let HypervisorSection { config, confidential, tap } = section;
         config.validate()?;
         confidential.validate(&config)?;
+        if let Some(wrong) = tap.blocked_ipv6_networks.iter().find(|text| ipv6::network(text).is_none()) {
+            let problem = format!("tap.blocked_ipv6_networks has {wrong:?}, which is no IPv6 network");
+            return Err(AdapterError::configuration(problem, "write it as 2001:db8::/32"));
+        }
         let absolute = std::path::absolute(&config.state_dir).map_err(|error| {
             let problem = format!("state_dir {:?} is not a path: {error}", config.state_dir);
             AdapterError::configuration(problem, "for example state_dir = \"/var/lib/sublet/machines\"")
@@ -82,9 +92,10 @@ impl Hypervisor {
         let shared = Shared {
             templates: Templates::new(&state, snapshots, config.concurrent_boots),
             confidential,
+            taps: Taps { config: tap, ..Taps::default() },
             ..Shared::new(config, owner, state)
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared), flow_gaps: Mutex::default() })
     }
 
     pub(crate) fn shared(&self) -> &Shared {
@@ -137,6 +148,7 @@ impl Backend for Hypervisor {
         can.isolation = Some(self);
         can.meter = Some(self);
         can.bulk_meter = Some(self);
+        can.flow_log = Some(self);
         can.snapshots = Some(self);
         can.snapshot_transfer = Some(self);
         can.kept_disks = Some(self);
@@ -246,6 +258,7 @@ impl Shared {
         for lease in self.leases().await? {
             transfer::sweep(&self.state.lease_dir(lease));
             self.renew_limits(lease).await?;
+            self.prepare_dialer(lease).await;
         }
         self.tidy_templates().await
     }
@@ -255,7 +268,7 @@ impl Shared {
         let (Some(record), Some(machine)) = (self.load(lease).await?, self.process(lease).await?) else {
             return Ok(());
         };
-        if let Err(error) = self.plan(&record).limits.renew(machine.pid()) {
+        if let Err(error) = self.plan(&record, None).limits.renew(machine.pid()) {
             tracing::warn!(%lease, %error, "cannot limit a machine that ran before this node");
         }
         Ok(())

@@ -20,11 +20,12 @@ use crate::{
     qmp,
     sandbox::VFIO,
     seed::SEED,
+    tap::{self, GUEST},
     uplink,
 };
 
-/// The guest's address in QEMU's user-mode network (guest/init).
-const GUEST: &str = "10.0.2.15";
+/// A machine that comes from a user-mode network brings that network's state, which QEMU refuses unless it has one too.
+const IDLE_NETWORK: &str = "user,id=idle,restrict=on,ipv6=off";
 /// Everything that a running machine does not need: forking, other users' rights, scheduling, old system calls.
 const SANDBOX: &str = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
 
@@ -77,6 +78,8 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
     ];
     let text = text.into_iter().chain(own(machine)).chain(memory(machine)).chain(gpus(machine.gpus));
     let text = text.chain(machine.video.map(|device| ("-device", device.to_owned())));
+    let is_arrival = matches!(machine.link, Link::Tap { is_arrival: true, .. });
+    let text = text.chain(is_arrival.then(|| ("-netdev", IDLE_NETWORK.to_owned())));
     arguments.extend(text.flat_map(|(option, value)| [option.into(), value.into()]));
     if matches!(machine.confidential, Some(Start::SevSnp { .. })) {
         use_platform_dma(&mut arguments);
@@ -103,10 +106,14 @@ fn use_platform_dma(arguments: &mut [OsString]) {
     }
 }
 
-/// The guest's network, which QEMU makes of sockets of its own.
+/// The guest's network: a tap, or one that QEMU makes of sockets of its own.
 fn network(machine: &Machine<'_>) -> String {
     // restrict: the guest reaches neither the host (10.0.2.2 would be its loopback) nor any network.
     match machine.link {
+        Link::Tap { offloads, .. } => {
+            let offloads = if offloads { "on" } else { "off" };
+            format!("{}ifname={},script=no,downscript=no,vnet_hdr={offloads}", tap::NETDEV, tap::DEVICE)
+        }
         Link::Host => format!("user,id=net0,restrict=on,hostfwd=tcp:{}-{GUEST}:22", machine.ssh),
         Link::Namespace { network, ports, udp_ports } => {
             let restrict = if network.restricts(udp_ports) { "on" } else { "off" };
@@ -265,6 +272,8 @@ pub(crate) enum Link<'a> {
     Host,
     /// To a network namespace of its own, where these ports of the guest can be reached beside ssh's.
     Namespace { network: Network, ports: &'a [u16], udp_ports: &'a [u16] },
+    /// To a tap in such a namespace. An arrival comes from another host while it runs.
+    Tap { offloads: bool, is_arrival: bool },
 }
 
 #[cfg(test)]
@@ -343,6 +352,16 @@ mod tests {
         assert!(netdev(Network::None, &[]).contains(&format!("restrict=on,{ways}|")));
         let answers = format!("restrict=off,{ways},hostfwd=udp::30000-10.0.2.15:53|");
         assert!(netdev(Network::None, &[53]).contains(&answers));
+    }
+
+    #[test]
+    fn on_a_tap_only_a_machine_that_arrives_has_a_user_mode_network() {
+        let total = Resources { vcpus: 1, memory_mib: 96, disk_gib: 1, ..Resources::default() };
+        let booted = line(total, Accel::Tcg, Link::Tap { offloads: true, is_arrival: false });
+        assert!(booted.contains("|tap,id=net0,ifname=tap0,script=no,downscript=no,vnet_hdr=on|"), "{booted}");
+        assert!(!booted.contains("user,"), "{booted}");
+        let arrival = line(total, Accel::Tcg, Link::Tap { offloads: false, is_arrival: true });
+        assert!(arrival.contains("vnet_hdr=off|") && arrival.contains(IDLE_NETWORK), "{arrival}");
     }
 
     #[test]

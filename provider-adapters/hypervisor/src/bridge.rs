@@ -2,7 +2,7 @@
 //! to make interfaces.
 //!
 //! ```text
-//!   guest ─ qemu's user network ─▶ namespace: rules ─▶ lan0 ═ veth ═ bridge ─▶ gateway
+//!   guest ─ tap or qemu's user network ─▶ namespace: rules ─▶ lan0 ═ veth ═ bridge ─▶ gateway
 //! ```
 //!
 //! The rules are those of every machine (egress.rs), and the uplink (uplink.rs) is there all the same: it resolves names, and
@@ -147,7 +147,7 @@ fn is_joined(devices: &str) -> bool {
 }
 
 /// Has `ip` carry out commands, one on each line.
-fn ip(commands: &str) -> io::Result<()> {
+pub(crate) fn ip(commands: &str) -> io::Result<()> {
     let mut program = child::command(IP);
     program.args(["-batch", "-"]).envs(programs::path());
     program.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());

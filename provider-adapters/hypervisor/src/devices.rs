@@ -14,7 +14,7 @@ pub enum Network {
     /// Nothing; its ssh port and those that its manifest opens are reached from outside all the same.
     #[default]
     None,
-    /// The public internet, over IPv4, but neither its host nor any private network.
+    /// The public internet, but neither its host nor any private network.
     Internet,
     /// The same, by a bridge of the host ([`Bridge`]).
     Bridge,
@@ -59,6 +59,39 @@ pub struct Bridge {
     /// first and last addresses are skipped.
     #[schemars(with = "String", extend("format" = "IPv4 network"))]
     pub addresses: Subnet,
+}
+
+/// How guests are connected to their namespaces. See `docs/providing/networking.md`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct TapConfig {
+    /// Whether guests get a tap where the host allows it. Otherwise they get QEMU's user-mode network, which is
+    /// several times slower and has no IPv6.
+    pub enabled: bool,
+    /// Whether guests may leave checksums and segmentation to the host, which about triples their throughput. Such a
+    /// machine migrates live only to a host that also has them, and cold to others.
+    pub offloads: bool,
+    /// Whether machines with `network = "internet"` reach IPv6 addresses, if the host does. Without this key they do,
+    /// unless `blocked_networks` lists something, which they might reach by IPv6 too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ipv6: Option<bool>,
+    /// IPv6 networks that machines cannot reach, in addition to the /48 around each address of the host:
+    /// `["2001:db8::/32"]`.
+    #[schemars(extend("format" = "IPv6 network"))]
+    pub blocked_ipv6_networks: Vec<String>,
+}
+
+impl Default for TapConfig {
+    fn default() -> Self {
+        Self { enabled: true, offloads: true, ipv6: None, blocked_ipv6_networks: Vec::new() }
+    }
+}
+
+impl TapConfig {
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// One GPU of this host.

@@ -12,69 +12,123 @@ use sublet_adapter::support::NOT_PUBLIC;
 use crate::{
     bridge,
     devices::Network,
-    subnet::Subnet,
-    uplink::{self, DNS, SSH_PORT},
+    ipv6, ledger,
+    subnet::{Subnet, host_addresses},
+    tap::{self, Tap},
+    uplink,
 };
 
-/// More new connections a second than a busy server opens; a port scan needs thousands.
-const NEW_FLOWS_PER_SECOND: u32 = 200;
+const NETWORKS: &str = "ipv4_addr; flags interval; auto-merge";
+const NETWORKS6: &str = "ipv6_addr; flags interval; auto-merge";
 
 /// All that decides about one machine's packets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Egress {
     pub(crate) network: Network,
+    /// `None` with QEMU's user-mode network.
+    pub(crate) tap: Option<Tap>,
     /// In each direction, Mbit/s; 0 is no limit.
     pub(crate) mbps: u32,
     pub(crate) blocked: Vec<Subnet>,
+    /// As [`ipv6::network`] writes them.
+    pub(crate) blocked6: Vec<String>,
     pub(crate) allowed: Vec<Subnet>,
     pub(crate) blocked_ports: Vec<u16>,
-    /// The host's own addresses.
-    pub(crate) host: Vec<Ipv4Addr>,
+    pub(crate) host: Host,
+}
+
+/// The host's own addresses, which may change while a machine runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Host {
+    addresses: Vec<Ipv4Addr>,
+    /// `None` for a machine without IPv6. Its rules may be of a release that has no set for them.
+    sites: Option<Vec<String>>,
+}
+
+impl Host {
+    pub(crate) fn now(tap: Option<Tap>) -> Self {
+        let sites = tap.is_some_and(|tap| tap.ipv6).then(ipv6::host_sites);
+        Self { addresses: host_addresses(), sites }
+    }
+
+    /// Puts them into the rules of a machine, which stand.
+    pub(crate) fn changes(&self) -> String {
+        let sites = self.sites.as_ref().map(|sites| refill("host6", sites));
+        refill("host", &self.addresses) + &sites.unwrap_or_default()
+    }
 }
 
 impl Egress {
-    /// The rules, as `nft -f` reads them.
+    /// The rules and the ledger of a new machine, as `nft -f` reads them.
     pub(crate) fn rules(&self) -> String {
-        let not_public = set("not_public", "ipv4_addr; flags interval; auto-merge", &NOT_PUBLIC);
-        let blocked = set("blocked", "ipv4_addr; flags interval; auto-merge", &self.blocked);
-        let allowed = set("allowed", "ipv4_addr; flags interval; auto-merge", &self.allowed);
-        let ports = set("blocked_ports", "inet_service", &self.blocked_ports);
-        let host = set("host", "ipv4_addr", &self.host);
-        let uplink = uplink::DEVICE;
-        let out = match self.network {
-            Network::None => String::new(),
-            Network::Internet | Network::Bridge => format!(
-                "    oifname \"{uplink}\" ip daddr {DNS} meta l4proto {{ tcp, udp }} th dport 53 limit rate {NEW_FLOWS_PER_SECOND}/second accept\n\
-                 \x20   oifname != \"{way}\" goto no\n\
-                 \x20   meta nfproto != ipv4 goto no\n\
-                 \x20   ip daddr @host goto no\n\
-                 \x20   ip daddr @blocked goto no\n\
-                 \x20   ip daddr != @allowed ip daddr @not_public goto no\n\
-                 \x20   meta l4proto {{ tcp, udp }} th dport @blocked_ports goto no\n\
-                 \x20   ct state new limit rate over {NEW_FLOWS_PER_SECOND}/second burst 400 packets goto no\n\
-                 \x20   meta l4proto {{ tcp, udp, icmp }} accept\n",
-                way = if self.network == Network::Bridge { bridge::DEVICE } else { uplink },
-            ),
-        };
-        let limit = self.limit();
-        // What a tenant sends to itself is not remembered: the host's memory would be taken for it.
-        format!(
-            "table inet sublet {{\n\
-             \x20 chain untracked {{ type filter hook output priority raw; policy accept; oifname \"lo\" notrack; }}\n{not_public}{blocked}{allowed}{ports}{host}\
-             \x20 chain no {{ meta l4proto tcp reject with tcp reset; reject with icmpx type admin-prohibited; }}\n\
-             \x20 chain output {{ type filter hook output priority 0; policy drop;\n\
-             \x20   oifname \"lo\" accept\n{limit}\
-             \x20   ct direction reply accept\n{out}  }}\n\
-             \x20 chain input {{ type filter hook input priority 0; policy drop;\n\
-             \x20   iifname \"lo\" accept\n{limit}\
-             \x20   ct state established,related accept\n\
-             \x20   iifname \"{uplink}\" tcp dport {SSH_PORT} accept\n  }}\n}}\n"
-        )
+        self.table() + &ledger::rules(self.tap.is_some())
     }
 
     /// The rules for a machine that has others: they change all at once.
     pub(crate) fn new_rules(&self) -> String {
-        format!("delete table inet sublet\n{}", self.rules())
+        format!("delete table inet sublet\n{}", self.table())
+    }
+
+    fn table(&self) -> String {
+        let limit = self.limit();
+        // A guest on a tap hears a refusal at once, as QEMU's restricted network gives one.
+        let admit = match (self.network, self.tap) {
+            (Network::None, Some(_)) => "ct state new goto no; drop;",
+            (Network::None, None) => "drop;",
+            (Network::Internet | Network::Bridge, _) => "",
+        };
+        let own = match self.tap {
+            // nft takes no variable there.
+            Some(_) => include_str!("egress/tap.nft").replace("$log_group", &tap::LOG_GROUP.to_string()),
+            None => include_str!("egress/user.nft").to_owned(),
+        };
+        format!(
+            "{}table inet sublet {{\n{}  chain sent {{ {limit} }}\n  chain received {{ {limit} }}\n}}\n{}\
+             table inet sublet {{\n  chain admit {{ {admit} }}\n}}\n{own}",
+            self.variables(),
+            self.sets(),
+            include_str!("egress/common.nft"),
+        )
+    }
+
+    fn variables(&self) -> String {
+        let way = if self.network == Network::Bridge { bridge::DEVICE } else { uplink::DEVICE };
+        let variables: [(&str, &dyn Display); 14] = [
+            ("way", &way),
+            ("uplink", &uplink::DEVICE),
+            ("uplink_lan", &uplink::SUBNET),
+            ("uplink_dns", &uplink::DNS),
+            ("ssh_port", &uplink::SSH_PORT),
+            ("tap", &tap::DEVICE),
+            ("lan", &tap::SUBNET),
+            ("lan6", &format!("{}/64", tap::PREFIX6)),
+            ("guest", &tap::GUEST),
+            ("gateway", &tap::GATEWAY),
+            ("services", &tap::SERVICES),
+            ("services6", &tap::SERVICES6),
+            ("relay_port", &tap::RELAY_PORT),
+            ("refused_ttl", &tap::REFUSED_TTL),
+        ];
+        variables.map(|(name, value)| format!("define {name} = {value}\n")).concat()
+    }
+
+    fn sets(&self) -> String {
+        let has_ipv6 = self.tap.is_some_and(|tap| tap.ipv6);
+        let blocked6: Vec<&str> = self.blocked6.iter().map(String::as_str).chain(ipv6::NOT_PUBLIC).collect();
+        // On a bridge, the kernel carries TCP too.
+        let relayed: &[&str] = if self.network == Network::Bridge { &[] } else { &["ipv4", "ipv6"] };
+        [
+            set("not_public", NETWORKS, &NOT_PUBLIC),
+            set("blocked", NETWORKS, &self.blocked),
+            set("allowed", NETWORKS, &self.allowed),
+            set("blocked_ports", "inet_service", &self.blocked_ports),
+            set("host", "ipv4_addr", &self.host.addresses),
+            set("public6", NETWORKS6, has_ipv6.then_some(ipv6::GLOBAL).as_slice()),
+            set("blocked6", NETWORKS6, &blocked6),
+            set("host6", NETWORKS6, self.host.sites.as_deref().unwrap_or_default()),
+            set("relayed", "nf_proto", relayed),
+        ]
+        .concat()
     }
 
     /// Drops what is too much, from which senders learn to be slower. A second's worth may come at once: nft's bucket holds
@@ -84,18 +138,17 @@ impl Egress {
             return String::new();
         }
         let rate = u64::from(self.mbps).saturating_mul(125_000);
-        format!("    limit rate over {rate} bytes/second burst 65536 bytes drop\n")
+        format!("limit rate over {rate} bytes/second burst 65536 bytes drop;")
     }
 }
 
-/// Other addresses of the host, for a machine whose rules stand.
-pub(crate) fn new_host(host: &[Ipv4Addr]) -> String {
-    let add = if host.is_empty() {
+fn refill(name: &str, elements: &[impl Display]) -> String {
+    let add = if elements.is_empty() {
         String::new()
     } else {
-        format!("add element inet sublet host {{ {} }}\n", list(host))
+        format!("add element inet sublet {name} {{ {} }}\n", list(elements))
     };
-    format!("flush set inet sublet host\n{add}")
+    format!("flush set inet sublet {name}\n{add}")
 }
 
 fn set(name: &str, kind: &str, elements: &[impl Display]) -> String {
@@ -111,13 +164,20 @@ fn list(elements: &[impl Display]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::subnet::host_addresses;
     use crate::subnet::is_public;
     use crate::subnet::local_addresses;
 
-    fn egress(network: Network) -> Egress {
-        let (blocked, allowed) = (Vec::new(), Vec::new());
-        Egress { network, mbps: 20, blocked, allowed, blocked_ports: vec![25], host: Vec::new() }
+    fn egress(network: Network, tap: Option<Tap>) -> Egress {
+        Egress {
+            network,
+            tap,
+            mbps: 20,
+            blocked: Vec::new(),
+            blocked6: vec!["2001:db8:1::/48".to_owned()],
+            allowed: Vec::new(),
+            blocked_ports: vec![25],
+            host: Host::now(tap),
+        }
     }
 
     #[test]
@@ -146,11 +206,28 @@ mod tests {
     }
 
     #[test]
-    fn without_a_network_only_answers_leave() {
-        let rules = egress(Network::None).rules();
-        let output = rules.split("chain output").nth(1).unwrap().split("chain input").next().unwrap();
-        let accepts: Vec<_> = output.lines().filter(|line| line.contains("accept")).map(str::trim).collect();
-        assert_eq!(accepts, ["oifname \"lo\" accept", "ct direction reply accept"]);
+    fn the_kernel_takes_the_rules_of_each_network_and_their_changes() {
+        let tap = |ipv6| Some(Tap { offloads: true, ipv6, is_restricted: false });
+        for network in [Network::None, Network::Internet, Network::Bridge] {
+            for tap in [None, tap(false), tap(true)] {
+                let egress = egress(network, tap);
+                let moved = Host { sites: Some(vec!["2001:db8:2::/48".to_owned()]), ..Host::default() };
+                let script =
+                    "PATH=$PATH:/usr/sbin; for rules; do echo \"$rules\" | nft -f -; done; nft list ruleset";
+                let mut nft = sublet_base::child::command("unshare");
+                nft.args(["-Urn", "sh", "-ec", script, "sh"]);
+                let output =
+                    nft.args([egress.rules(), egress.new_rules(), moved.changes()]).output().unwrap();
+                assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+                let listed = String::from_utf8(output.stdout).unwrap();
+                assert!(
+                    listed.contains("table inet ledger") && listed.contains("2001:db8:2::/48"),
+                    "{listed}"
+                );
+                let admit = listed.split("chain admit").nth(1).unwrap().split('}').next().unwrap();
+                assert_eq!(admit.contains("drop"), network == Network::None, "{admit}");
+            }
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::{
     path::Path,
 };
 
+use alloy_primitives::B256;
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
@@ -29,6 +30,15 @@ pub(crate) const CONSOLE: &str = "console.log";
 pub(crate) const CONSOLE_SOCKET: &str = "console.sock";
 /// The machine's own copy of its firmware's memory, in its folder.
 pub(crate) const VARS: &str = "uefi-vars.fd";
+
+/// The lease after which a machine's folder is named.
+pub(crate) fn lease_of(dir: &Path) -> io::Result<B256> {
+    let mut lease = B256::ZERO;
+    let name = dir.file_name().unwrap_or_default().as_encoded_bytes();
+    hex::decode_to_slice(name, lease.as_mut_slice())
+        .map_err(|_| io::Error::other(format!("{} is not the folder of a machine", dir.display())))?;
+    Ok(lease)
+}
 
 /// A lock in a machine's folder, `None` while another process has it, or another part of this one.
 pub(crate) fn lock(dir: &Path, name: &str) -> io::Result<Option<File>> {

@@ -41,7 +41,8 @@ impl Shared {
                     shared.agent_answers(lease).await;
                     return Ok(());
                 }
-                shared.enter(process.pid(), Way::Greeted, uplink::SSH_PORT, SSH_PORT).await.map(drop)
+                let target = shared.target(lease, &process, uplink::SSH_PORT, SSH_PORT);
+                shared.enter(process.pid(), Way::Greeted, target, SSH_PORT).await.map(drop)
             };
             tokio::select! {
                 biased;

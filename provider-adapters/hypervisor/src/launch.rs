@@ -32,10 +32,11 @@ use crate::{
     folder::{CONSOLE, DISK},
     limits::Limits,
     process::LAUNCHER_FILE,
-    programs,
+    programs, router_sockets,
     sandbox::{self, Writes},
     state::remove_file,
-    uplink,
+    tap::{self, Tap},
+    tun, uplink,
 };
 
 /// The steps, as arguments after [`KEEPER_COMMAND`].
@@ -56,6 +57,8 @@ pub(crate) struct Plan {
     pub(crate) egress: Option<Egress>,
     /// Where the machine is on a bridge of the host, if it is.
     pub(crate) place: Option<Place>,
+    /// It is no machine, and only shows what the host allows.
+    pub(crate) is_trial: bool,
 }
 
 /// The command that becomes a machine, to be started in the machine's folder.
@@ -95,13 +98,24 @@ pub(crate) fn inside(arguments: &[OsString]) -> io::Result<()> {
     }
     apply(&mut Command::new(NFT), &egress.rules())?;
     plan.place.map_or(Ok(()), Place::take)?;
+    if let Some(tap) = egress.tap {
+        Tap::create()?;
+        apply(&mut Command::new(NFT), tap::LINK_RULES)?;
+        tap.route()?;
+        if plan.is_trial {
+            router_sockets::open(tap)?;
+        }
+    }
     let (sockets, program) = with_sockets(program)?;
     let (reader, mut writer) = pipe()?;
     writeln!(writer, "nameserver {}", uplink::DNS)?;
     drop(writer);
     fcntl_setfd(&reader, FdFlags::empty())?;
-    let resolver =
-        ["--ro-bind-data", &reader.as_raw_fd().to_string(), "/etc/resolv.conf"].map(OsString::from);
+    let mut shown =
+        ["--ro-bind-data", &reader.as_raw_fd().to_string(), "/etc/resolv.conf"].map(OsString::from).to_vec();
+    if egress.tap.is_some() {
+        shown.extend(["--dev-bind", tun::DEVICE, tun::DEVICE].map(OsString::from));
+    }
     if !Path::new(CONSOLE).exists() {
         File::create(CONSOLE)?;
     }
@@ -109,7 +123,7 @@ pub(crate) fn inside(arguments: &[OsString]) -> io::Result<()> {
     // The node that starts a machine may end: bubblewrap's own way would end the machine with it.
     let program: Vec<OsString> =
         sandbox::WITH_SANDBOX.map(OsString::from).into_iter().chain(program).collect();
-    let mut command = sandbox::command(&dir, Writes::Only(&WRITABLE), &resolver, &program)?;
+    let mut command = sandbox::command(&dir, Writes::Only(&WRITABLE), &shown, &program)?;
     let error = command.stdin(Stdio::null()).exec();
     drop((sockets, reader));
     Err(failed(sandbox::BWRAP, &error))

@@ -12,7 +12,7 @@
 //!
 //! The tenant is root in the guest and hostile. QEMU runs as if it were broken into already: in a sandbox that shows it the
 //! files of its machine and nothing else (sandbox.rs), in a network namespace whose rules it cannot change (egress.rs,
-//! uplink.rs), held to what was sold (limits.rs). What it uses is counted outside (meter.rs). Connections to its ports are
+//! tap.rs, uplink.rs), held to what was sold (limits.rs). What it uses is counted outside (meter.rs). Connections to its ports are
 //! made inside of that namespace (reach.rs). Where a host allows no namespaces, machines have no network, and QEMU's seccomp
 //! filter is what keeps them.
 //!
@@ -79,6 +79,8 @@ mod ending;
 #[cfg(target_os = "linux")]
 mod examine;
 #[cfg(target_os = "linux")]
+mod flows;
+#[cfg(target_os = "linux")]
 mod folder;
 #[cfg(target_os = "linux")]
 mod foreign_image;
@@ -89,7 +91,11 @@ mod greeting;
 #[cfg(target_os = "linux")]
 mod host;
 #[cfg(target_os = "linux")]
+mod ipv6;
+#[cfg(target_os = "linux")]
 mod launch;
+#[cfg(target_os = "linux")]
+mod ledger;
 #[cfg(target_os = "linux")]
 mod limits;
 #[cfg(target_os = "linux")]
@@ -121,6 +127,10 @@ mod qmp;
 #[cfg(target_os = "linux")]
 mod reach;
 #[cfg(target_os = "linux")]
+mod router;
+#[cfg(target_os = "linux")]
+mod router_sockets;
+#[cfg(target_os = "linux")]
 mod sandbox;
 #[cfg(target_os = "linux")]
 mod seed;
@@ -138,6 +148,8 @@ mod space;
 mod standby;
 #[cfg(target_os = "linux")]
 mod state;
+#[cfg(target_os = "linux")]
+mod tap;
 #[cfg(target_os = "linux")]
 mod transfer;
 #[cfg(target_os = "linux")]
@@ -158,7 +170,7 @@ mod watchdog;
 pub use confidential::{Confidential, measure};
 pub use config::BuyersImages;
 pub use config::{AccelChoice, HypervisorConfig, KEEPER_COMMAND};
-pub use devices::{Bridge, Gpu, Network};
+pub use devices::{Bridge, Gpu, Network, TapConfig};
 pub use image::{Boot, Format, Image};
 pub use own::{fetch_artifact, fetch_document};
 pub use section::HypervisorSection;
@@ -170,6 +182,7 @@ pub use self::elsewhere::{keep_machine, namespaces_fault, needs_linux, starts_ma
 pub use self::{
     adapter::Hypervisor,
     examine::{HostReport, examine_host},
+    host::spare_capacity,
     namespaces::namespaces_fault,
     trial::{Trial, has_booted, try_boot},
     watchdog::{keep_machine, starts_machine},

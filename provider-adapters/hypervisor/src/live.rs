@@ -41,6 +41,9 @@ pub(crate) const EXPORT: &str = "disk";
 /// Under which it is handed the socket for the memory.
 pub(crate) const MEMORY: &str = "memory";
 
+/// Ends [`Form::engine`] for a machine on a tap with offloads. Only a QEMU that has them too can load its card's state.
+const OFFLOADS: &str = " with network offloads";
+
 /// What an nbd server says first, in bytes: without it, QEMU would wait for one that is not there, and the machine with it.
 const GREETING_BYTES: usize = 18;
 const GREETS_WITHIN: Duration = Duration::from_secs(10);
@@ -59,6 +62,10 @@ const LAST_ROUND_MS: u32 = 30;
 impl LiveMover for Hypervisor {
     async fn form(&self, lease: B256) -> Result<Form, AdapterError> {
         self.shared().form(lease).await
+    }
+
+    fn other_form(&self, form: &Form) -> Option<Form> {
+        Some(Form { engine: form.engine.strip_suffix(OFFLOADS)?.to_owned(), ..form.clone() })
     }
 
     async fn traveller(&self, lease: B256) -> Result<Traveller, AdapterError> {
@@ -170,8 +177,13 @@ impl Shared {
         }
         let (total, dir) = (record.total(), self.state.lease_dir(lease));
         let image = Image::read(&dir).map_err(|why| cut(lease, &why))?;
+        let tap = match self.process(lease).await? {
+            Some(process) => self.tap_of(lease, &process),
+            None => self.new_tap(&[]).await?,
+        };
+        let offloads = if tap.is_some_and(|tap| tap.offloads) { OFFLOADS } else { "" };
         Ok(Form {
-            engine: self.engine().await?,
+            engine: self.engine().await? + offloads,
             processor: processor(self.accel().await?),
             image: image.digest,
             vcpus: total.vcpus,

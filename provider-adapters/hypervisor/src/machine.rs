@@ -32,6 +32,7 @@ use crate::{
     shared::Shared,
     standby,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
+    tap::Tap,
     uplink, video, watchdog,
 };
 
@@ -161,10 +162,9 @@ impl Shared {
         let lease = record.lease;
         // After a crash, what served the earlier start may still hold the places that the new one needs.
         watchdog::gone(&self.state.lease_dir(lease)).await;
-        let forget = move |state: &StateDir| forget_earlier_start(&state.lease_dir(lease));
+        let tap = self.new_tap(&record.udp_ports).await?;
+        let forget = move |state: &StateDir| forget_earlier_start(&state.lease_dir(lease), tap);
         self.blocking("forget what was said of the machine", forget).await?;
-        let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
-        let link = if record.confined { Link::Namespace { network, ports, udp_ports } } else { Link::Host };
         let dir = self.state.lease_dir(lease);
         let has_setup = dir.join(folder::SETUP).exists();
         let machine = arguments::Machine {
@@ -177,13 +177,13 @@ impl Shared {
             video,
             hugepages: self.config.hugepages,
             ssh,
-            link,
+            link: self.link_of(record, tap),
             sandbox: self.config.sandbox,
             has_setup,
             arrives,
             confidential,
         };
-        let spawned = qemu::spawn(&self.config, &machine, &self.plan(record), &dir);
+        let spawned = qemu::spawn(&self.config, &machine, &self.plan(record, tap), &dir);
         let child = spawned.map_err(|error| {
             AdapterError::configuration(format!("qemu cannot be started: {error}"), "run the adapter's check")
         })?;
@@ -193,6 +193,15 @@ impl Shared {
             self.ensure_watchdog(lease);
         }
         Ok(found)
+    }
+
+    fn link_of<'a>(&self, record: &'a Record, tap: Option<Tap>) -> Link<'a> {
+        let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
+        match tap {
+            Some(Tap { offloads, .. }) => Link::Tap { offloads, is_arrival: record.arriving },
+            None if record.confined => Link::Namespace { network, ports, udp_ports },
+            None => Link::Host,
+        }
     }
 
     /// The process of a machine that was started a moment ago, unless it has ended.
@@ -239,6 +248,7 @@ impl Shared {
             return Ok(());
         }
         self.link_out(record, process).await?;
+        self.prepare_dialer(record.lease).await;
         let dir = self.state.lease_dir(record.lease);
         for _ in 0..PORT_ATTEMPTS {
             let port = match record.ssh_port {
@@ -349,7 +359,8 @@ impl Shared {
     }
 }
 
-fn forget_earlier_start(dir: &Path) -> io::Result<()> {
+fn forget_earlier_start(dir: &Path, tap: Option<Tap>) -> io::Result<()> {
+    Tap::note(tap, dir)?;
     uplink::forget(dir)?;
     remove_file(&dir.join(GREETED))?;
     moves::forget(dir)?;

@@ -13,10 +13,12 @@ use sublet_market::Usage;
 use crate::{
     bridge,
     folder::DISK,
+    ledger::{self, Ledger},
     process::Process,
     qmp,
     shared::Shared,
     state::{StateDir, replace, replace_lazily},
+    tap::Tap,
     uplink,
 };
 
@@ -33,6 +35,9 @@ struct Meter {
     before: Usage,
     /// The last reading.
     now: Usage,
+    /// [`ledger::devices`] when the ledger was last read.
+    #[serde(default)]
+    devices: String,
 }
 
 impl Meter {
@@ -46,14 +51,7 @@ impl Meter {
             self.start = start;
         } else if now.net_received_bytes < self.now.net_received_bytes {
             // The uplink was started anew, and counts from 0.
-            let lost = Usage {
-                net_received_bytes: self.now.net_received_bytes,
-                net_sent_bytes: self.now.net_sent_bytes,
-                net_received_packets: self.now.net_received_packets,
-                net_sent_packets: self.now.net_sent_packets,
-                ..Usage::default()
-            };
-            self.before = self.before.plus(&lost);
+            self.before = self.before.plus(&traffic_of(self.now, Usage::default()));
         }
         self.now = now;
     }
@@ -135,10 +133,40 @@ async fn read_and(
         }
         Err(_) => {}
     }
+    if Tap::of(dir, process).is_some() {
+        now = with_tap_traffic(now, &mut meter, &start, process).await;
+    }
     meter.note(start, now);
     // On a full disk the next reading that can be noted has it all.
     let _ = save(&path, &serde_json::to_vec(&meter)?);
     Ok(meter.sum())
+}
+
+/// A guest's outgoing TCP passes no device of its own, so on a tap the ledger counts all traffic.
+async fn with_tap_traffic(now: Usage, meter: &mut Meter, start: &str, process: &Process) -> Usage {
+    let is_known = meter.start == start;
+    let devices = ledger::devices(process).unwrap_or_default();
+    if process.has_own_network()
+        && !(is_known && devices == meter.devices)
+        && let Ok(ledger) = Ledger::open(process)
+        && let Ok(reading) = ledger.counters().await
+    {
+        meter.devices = devices;
+        return Usage {
+            net_received_bytes: reading.count("received", "bytes"),
+            net_received_packets: reading.count("received", "packets"),
+            net_sent_bytes: reading.count("sent", "bytes"),
+            net_sent_packets: reading.count("sent", "packets"),
+            ..now
+        };
+    }
+    traffic_of(if is_known { meter.now } else { Usage::default() }, now)
+}
+
+/// The traffic of one reading, and the rest of another.
+fn traffic_of(traffic: Usage, rest: Usage) -> Usage {
+    let Usage { net_received_bytes, net_sent_bytes, net_received_packets, net_sent_packets, .. } = traffic;
+    Usage { net_received_bytes, net_sent_bytes, net_received_packets, net_sent_packets, ..rest }
 }
 
 /// What the machine's disk takes of the host's: what was never written takes nothing.

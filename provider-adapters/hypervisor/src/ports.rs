@@ -31,9 +31,10 @@ impl Shared {
         if !record.confined {
             return Err(AdapterError::permanent("this host forwards only ssh", "use `ssh -L`"));
         }
-        let runs = self.process(lease).await?.is_some();
+        // On a tap, every port of the guest can be reached from the namespace already.
+        let needs_forwards = self.process(lease).await?.is_some_and(|it| self.tap_of(lease, &it).is_none());
         // QEMU was started with `restrict=on`, which drops the answers to datagrams.
-        if runs && self.config.network.restricts(&record.udp_ports) && !new.udp.is_empty() {
+        if needs_forwards && self.config.network.restricts(&record.udp_ports) && !new.udp.is_empty() {
             return Err(AdapterError::permanent(
                 "a running machine without a network cannot get its first UDP port",
                 "stop it, open the port, and start it",
@@ -48,7 +49,7 @@ impl Shared {
         let tcp =
             inner_ports(&record.ports).filter(|(_, port)| new.tcp.contains(port)).map(|pair| ("tcp", pair));
         let udp = inner_udp_ports(&record.udp_ports).filter(|(_, port)| new.udp.contains(port));
-        let forwards: Vec<_> = tcp.chain(udp.map(|pair| ("udp", pair))).filter(|_| runs).collect();
+        let forwards: Vec<_> = tcp.chain(udp.map(|pair| ("udp", pair))).filter(|_| needs_forwards).collect();
         let dir = self.state.lease_dir(lease);
         for (protocol, pair) in forwards {
             qmp::forward(&dir, &forward_rule(protocol, pair)).await.map_err(|error| {

@@ -1,6 +1,7 @@
 //! Connections of the node into a machine, for those whom it serves: to ssh and to each open port.
 //!
-//! No port of the host is opened for them. QEMU takes them inside the machine's network namespace, which small processes enter.
+//! No port of the host is opened for them. They are made inside the machine's network namespace, which small processes enter:
+//! to the guest itself on a tap, and otherwise to a port on which QEMU listens.
 //! TCP connections come from a [`dialer`]. A UDP client has a process that relays its datagrams from a socket of its own, so that
 //! the guest tells its visitors apart; the first of them has the port's own number, so that the guest can speak first.
 
@@ -10,6 +11,7 @@ use std::{
     net::{Ipv4Addr, SocketAddrV4},
     os::unix::net::UnixStream as StdStream,
     process::Stdio,
+    sync::Arc,
 };
 
 use alloy_primitives::B256;
@@ -25,10 +27,12 @@ use tokio::{
 
 use crate::{
     KEEPER_COMMAND,
-    dialer::{self, CONNECT_WITHIN, CONNECTED, relayed},
+    dialer::{self, CONNECT_WITHIN, CONNECTED, Dialer, relayed},
     launch,
+    process::Process,
     shared::Shared,
     state::Record,
+    tap,
     uplink::{inner_ports, inner_udp_ports},
 };
 
@@ -64,14 +68,13 @@ impl Shared {
         let process = self.process(lease).await?;
         let process = process.ok_or_else(|| silent(io::Error::other("it does not run")))?;
         let connected = async {
+            let target = self.target(lease, &process, inner, port);
             if record.confined && way == Way::Tcp {
-                let pid = process.pid();
-                let start = || self.start_inside(pid, way, inner, port);
-                let dialer = self.dialers.get(process, inner, start).await?;
+                let dialer = self.dialer(process, target).await?;
                 return if port == SSH_PORT { dialer.connect().await } else { dialer.connect_client().await };
             }
             if record.confined {
-                let connection: Connection = Box::new(self.enter(process.pid(), way, inner, port).await?);
+                let connection: Connection = Box::new(self.enter(process.pid(), way, target, port).await?);
                 return Ok(connection);
             }
             let outer = record.ssh_port.filter(|_| way != Way::Udp && port == SSH_PORT).ok_or_else(|| {
@@ -84,17 +87,47 @@ impl Shared {
         timeout(CONNECT_WITHIN, connected).await.unwrap_or_else(|late| Err(late.into())).map_err(silent)
     }
 
+    /// Where a port of the guest is in the namespace. Without a tap, QEMU takes it on the port `inner`.
+    pub(crate) fn target(&self, lease: B256, process: &Process, inner: u16, port: u16) -> SocketAddrV4 {
+        match self.tap_of(lease, process) {
+            Some(_) => SocketAddrV4::new(tap::GUEST, port),
+            None => SocketAddrV4::new(Ipv4Addr::LOCALHOST, inner),
+        }
+    }
+
+    async fn dialer(&self, process: Process, target: SocketAddrV4) -> io::Result<Arc<Dialer>> {
+        let pid = process.pid();
+        self.dialers.get(process, target, || self.start_inside(pid, Way::Tcp, target, target.port())).await
+    }
+
+    /// Starts the one process that serves all ports of a machine on a tap, so that no connection waits for it. If that fails,
+    /// the first connection tries again.
+    pub(crate) async fn prepare_dialer(&self, lease: B256) {
+        if let Ok(Some(process)) = self.process(lease).await
+            && process.has_own_network()
+            && self.tap_of(lease, &process).is_some()
+        {
+            let _ = self.dialer(process, SocketAddrV4::new(tap::GUEST, SSH_PORT)).await;
+        }
+    }
+
     /// Starts a process for UDP or a greeting, and waits until it is connected.
-    pub(crate) async fn enter(&self, pid: i32, way: Way, inner: u16, port: u16) -> io::Result<UnixStream> {
-        let mut ours = self.start_inside(pid, way, inner, port)?;
+    pub(crate) async fn enter(
+        &self,
+        pid: i32,
+        way: Way,
+        target: SocketAddrV4,
+        port: u16,
+    ) -> io::Result<UnixStream> {
+        let mut ours = self.start_inside(pid, way, target, port)?;
         match ours.read_u8().await {
             Ok(CONNECTED) => Ok(ours),
             _ => Err(dialer::refused()),
         }
     }
 
-    /// Starts a process in a machine's namespace, for the port `inner`, behind which is `port` of the guest.
-    fn start_inside(&self, pid: i32, way: Way, inner: u16, port: u16) -> io::Result<UnixStream> {
+    /// Starts a process in a machine's namespace, for `target`, behind which is `port` of the guest.
+    fn start_inside(&self, pid: i32, way: Way, target: SocketAddrV4, port: u16) -> io::Result<UnixStream> {
         let (ours, theirs) = StdStream::pair()?;
         let mut command = Command::from(child::command(&self.config.keeper_binary));
         let step = match way {
@@ -102,7 +135,7 @@ impl Shared {
             Way::Udp => RELAY_UDP,
             Way::Greeted => AWAIT_GREETING,
         };
-        command.args([KEEPER_COMMAND, ENTER, &pid.to_string(), step, &inner.to_string(), &port.to_string()]);
+        command.args([KEEPER_COMMAND, ENTER, &pid.to_string(), step, &target.to_string(), &port.to_string()]);
         command.stdin(Stdio::null()).stdout(std::os::fd::OwnedFd::from(theirs)).stderr(Stdio::null());
         // Forgotten on purpose: it ends with the connection, and the runtime reaps it.
         drop(command.spawn()?);
@@ -142,11 +175,10 @@ pub(crate) fn enter(arguments: &[OsString]) -> io::Result<()> {
 
 /// Second step: says on its standard output, which is a socket, when the guest's ssh server greets.
 pub(crate) fn await_greeting(arguments: &[OsString]) -> io::Result<()> {
-    let (port, node, runtime) = relayed(arguments)?;
+    let (address, node, runtime) = relayed(arguments)?;
     runtime.block_on(async {
         node.set_nonblocking(true)?;
         let watched = UnixStream::from_std(node.try_clone()?)?;
-        let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
         let mut node = UnixStream::from_std(node)?;
         // That is all the node wants to know: one more connection would keep the guest from its tenant's.
         tokio::select! {
@@ -158,14 +190,16 @@ pub(crate) fn await_greeting(arguments: &[OsString]) -> io::Result<()> {
 
 /// Second step: copies datagrams between the port and its standard output.
 pub(crate) fn relay_udp(arguments: &[OsString]) -> io::Result<()> {
-    let (port, node, runtime) = relayed(arguments)?;
+    let (target, node, runtime) = relayed(arguments)?;
     runtime.block_on(async {
         let outer = arguments.get(1).and_then(|port| port.to_str()?.parse::<u16>().ok()).unwrap_or_default();
-        let machine = match UdpSocket::bind((Ipv4Addr::LOCALHOST, outer)).await {
+        // Either way, the guest sees its gateway.
+        let own = if *target.ip() == tap::GUEST { tap::GATEWAY } else { Ipv4Addr::LOCALHOST };
+        let machine = match UdpSocket::bind((own, outer)).await {
             Ok(machine) => machine,
-            Err(_) => UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?,
+            Err(_) => UdpSocket::bind((own, 0)).await?,
         };
-        machine.connect((Ipv4Addr::LOCALHOST, port)).await?;
+        machine.connect(target).await?;
         node.set_nonblocking(true)?;
         let mut node = UnixStream::from_std(node)?;
         node.write_u8(CONNECTED).await?;

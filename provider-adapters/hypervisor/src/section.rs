@@ -14,9 +14,10 @@ use serde::{
     },
 };
 
-use crate::{Confidential, HypervisorConfig};
+use crate::{Confidential, HypervisorConfig, TapConfig};
 
 const CONFIDENTIAL: &str = "confidential";
+const TAP: &str = "tap";
 
 /// All settings of the hypervisor adapter. It dereferences to its [`HypervisorConfig`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -29,11 +30,14 @@ pub struct HypervisorSection {
     /// chains. See `docs/providing/linux-host.md`.
     #[serde(default)]
     pub confidential: Confidential,
+    /// The guests' network device, and IPv6 (`docs/providing/networking.md`). The defaults suit most hosts.
+    #[serde(default, skip_serializing_if = "TapConfig::is_default")]
+    pub tap: TapConfig,
 }
 
 impl From<HypervisorConfig> for HypervisorSection {
     fn from(config: HypervisorConfig) -> Self {
-        Self { config, confidential: Confidential::Off }
+        Self { config, confidential: Confidential::Off, tap: TapConfig::default() }
     }
 }
 
@@ -68,16 +72,17 @@ impl<'de> Visitor<'de> for SectionVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<HypervisorSection, A::Error> {
-        let mut rest = OtherKeys { map, confidential: Confidential::Off };
+        let mut rest = OtherKeys { map, confidential: Confidential::Off, tap: TapConfig::default() };
         let config = HypervisorConfig::deserialize(MapAccessDeserializer::new(&mut rest))?;
-        Ok(HypervisorSection { config, confidential: rest.confidential })
+        Ok(HypervisorSection { config, confidential: rest.confidential, tap: rest.tap })
     }
 }
 
-/// A table without the key `confidential`, whose value it keeps.
+/// A table without the newer keys, whose values it keeps.
 struct OtherKeys<A> {
     map: A,
     confidential: Confidential,
+    tap: TapConfig,
 }
 
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherKeys<A> {
@@ -87,8 +92,12 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherKeys<A> {
         match self.map.next_key_seed(OtherKey(seed))? {
             None => Ok(None),
             Some(Ok(key)) => Ok(Some(key)),
-            Some(Err(unused)) => {
-                self.confidential = self.map.next_value()?;
+            Some(Err((key, unused))) => {
+                if key == TAP {
+                    self.tap = self.map.next_value()?;
+                } else {
+                    self.confidential = self.map.next_value()?;
+                }
                 self.map.next_key_seed(unused)
             }
         }
@@ -99,20 +108,20 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for OtherKeys<A> {
     }
 }
 
-/// Reads a key with a seed, or returns the seed if the key is `confidential`.
+/// Reads a key with a seed, or returns both if it is one of the newer keys.
 struct OtherKey<K>(K);
 
 impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for OtherKey<K> {
-    type Value = Result<K::Value, K>;
+    type Value = Result<K::Value, (String, K)>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         let key = String::deserialize(deserializer)?;
-        if key == CONFIDENTIAL {
-            return Ok(Err(self.0));
+        if key == CONFIDENTIAL || key == TAP {
+            return Ok(Err((key, self.0)));
         }
         let known = self.0.deserialize(StringDeserializer::<value::Error>::new(key));
         // The error ends with a list of the known keys.
-        known.map(Ok).map_err(|unknown| de::Error::custom(format!("{unknown}, `{CONFIDENTIAL}`")))
+        known.map(Ok).map_err(|unknown| de::Error::custom(format!("{unknown}, `{CONFIDENTIAL}`, `{TAP}`")))
     }
 }
 
@@ -124,15 +133,17 @@ mod tests {
         capacity = { vcpus = 1, memory_mib = 1, disk_gib = 1, gpus = 0, disk_iops = 0, net_mbps = 0 }\n";
 
     #[test]
-    fn confidential_is_a_key_like_the_others() {
+    fn the_newer_keys_are_like_the_others() {
         let read = |line: &str| toml::from_str::<HypervisorSection>(&format!("{LEAST}{line}"));
         assert_eq!(read("").unwrap().confidential, Confidential::Off);
-        let section = read("confidential = 'sev-snp'\nsnapshots = 7").unwrap();
+        let section = read("confidential = 'sev-snp'\ntap.offloads = false\nsnapshots = 7").unwrap();
+        assert!(section.tap.enabled && !section.tap.offloads);
         assert_eq!((section.confidential, section.snapshots), (Confidential::SevSnp, 7));
         assert_eq!(toml::from_str(&toml::to_string(&section).unwrap()), Ok(section));
         for (line, hint) in [
             ("confidental = 'off'", "`confidential`"),
             ("confidential = 'tdx'", "`emulated`"),
+            ("tap = { ofloads = true }", "`offloads`"),
             ("snapshots = 'many'", "u32"),
         ] {
             let said = read(line).unwrap_err().to_string();

@@ -14,6 +14,8 @@
 //!                         leaving.qcow2, or arriving             while the machine moves to another host, or here
 //!                         nbd.sock                               where its disk comes in, if it runs meanwhile
 //!                         keeper.lock stop-at                    of the process beside it, and when it ends the machine
+//!                         tap.json router.log                    where the guest has a tap
+//!   .flows-<lease>        what the machine has contacted, until the node takes it (flows.rs)
 //!   .kept-<lease>/        what is left of a machine whose disk is kept: instance.json, disk.qcow2, the image's files
 //!   .new-<lease>/         a folder in the making: nothing was reserved or started yet
 //!   .gone-<lease>/        a folder being removed: nothing of it runs any more

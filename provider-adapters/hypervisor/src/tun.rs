@@ -1,10 +1,10 @@
-//! Checks `/dev/net/tun`, with which slirp4netns gives a machine's namespace its interface.
+//! Checks `/dev/net/tun`, with which slirp4netns gives a machine's namespace its interface, and QEMU attaches to its tap.
 
 use std::{fs::OpenOptions, io};
 
 use rustix::io::Errno;
 
-const DEVICE: &str = "/dev/net/tun";
+pub(crate) const DEVICE: &str = "/dev/net/tun";
 
 /// Why this process cannot use the device, with the remedy; `None` when it can.
 pub(crate) fn fault() -> Option<String> {

@@ -5,6 +5,8 @@
 //!   host's ssh port ─▶ slirp4netns ─▶ 10.0.3.100:30000 ─▶ qemu ─▶ the guest's port 22
 //! ```
 //!
+//! A guest on a tap (tap.rs) uses it in the same way, except for its outgoing TCP connections.
+//!
 //! It ends with the machine: its standard input is a pipe whose other end only the machine's processes have. When it ends
 //! before, the machine has no network until the watchdog has started it anew; the rules stay all the while. Nothing is
 //! remembered: whether there is one is told by the lock on its log, which it holds open.
@@ -54,8 +56,6 @@ const FORWARD: &str = "forward";
 /// It takes some 20 ms, and seconds on a host that has too much to do.
 const UP_WITHIN: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(5);
-/// It ends within milliseconds after its machine.
-const ENDED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Waits, inside the namespace, until the uplink is there.
 pub(crate) fn wait() -> io::Result<()> {
@@ -76,7 +76,7 @@ fn is_routed(table: &str) -> bool {
 }
 
 /// Sees that the namespace of a process has its uplink; waits for the namespace, and for the uplink's socket.
-pub(crate) async fn ensure(dir: &Path, process: &Process) -> io::Result<()> {
+pub(crate) async fn ensure(dir: &Path, process: &Process, ipv6: bool) -> io::Result<()> {
     let up = async {
         while !process.has_own_network() {
             sleep(POLL).await;
@@ -86,7 +86,7 @@ pub(crate) async fn ensure(dir: &Path, process: &Process) -> io::Result<()> {
             // Whoever else has looked whether there is one, or has seen it end, held the lock for a moment: so again.
             match folder::lock(dir, LOG)? {
                 Some(log) if !started => {
-                    start(dir, process, log)?;
+                    start(dir, process, ipv6, log)?;
                     started = true;
                 }
                 Some(_) => {
@@ -102,7 +102,7 @@ pub(crate) async fn ensure(dir: &Path, process: &Process) -> io::Result<()> {
     timeout(UP_WITHIN, up).await?
 }
 
-fn start(dir: &Path, process: &Process, log: File) -> io::Result<()> {
+fn start(dir: &Path, process: &Process, ipv6: bool, log: File) -> io::Result<()> {
     remove_file(&dir.join(API))?;
     log.set_len(0)?;
     let pid = process.pid().to_string();
@@ -119,6 +119,7 @@ fn start(dir: &Path, process: &Process, log: File) -> io::Result<()> {
     command
         .args(["setpriv", "--ambient-caps=-all", "--", SLIRP])
         .args(options)
+        .args(ipv6.then_some("--enable-ipv6"))
         .args(["--exit-fd=0", &format!("--cidr={SUBNET}")]);
     command.arg(format!("--api-socket={API}")).args([&pid, DEVICE]);
     command.current_dir(dir).envs(programs::path());
@@ -129,16 +130,6 @@ fn start(dir: &Path, process: &Process, log: File) -> io::Result<()> {
         limits::share(process.pid(), uplink);
     }
     Ok(())
-}
-
-/// Returns once a machine that has ended has no uplink any more, or soon after.
-pub(crate) async fn ended(dir: &Path) {
-    let free = async {
-        while matches!(folder::lock(dir, LOG), Ok(None)) {
-            sleep(POLL).await;
-        }
-    };
-    let _ = timeout(ENDED_WITHIN, free).await;
 }
 
 /// Opens a port of the host that leads to the guest's ssh, unless it is open. `false` when somebody else has it.
@@ -160,14 +151,14 @@ pub(crate) async fn forward(dir: &Path, from: SocketAddrV4) -> io::Result<bool> 
 }
 
 /// Starts a lost uplink of a machine that had one, as it was.
-pub(crate) async fn restore(dir: &Path, process: &Process) -> io::Result<()> {
+pub(crate) async fn restore(dir: &Path, process: &Process, ipv6: bool) -> io::Result<()> {
     if folder::lock(dir, LOG)?.is_none() {
         return Ok(());
     }
     let Some(from) = fs::read_to_string(dir.join(FORWARD)).ok().and_then(|text| text.parse().ok()) else {
         return Ok(());
     };
-    ensure(dir, process).await?;
+    ensure(dir, process, ipv6).await?;
     forward(dir, from).await.map(drop)
 }
 

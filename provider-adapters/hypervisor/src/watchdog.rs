@@ -5,8 +5,8 @@
 //!        └─ starts it with the machine, and whenever it is missing ─▶ ┘
 //! ```
 //!
-//! For a machine in a sandbox, the watchdog also restarts a lost uplink, and adds the host's new addresses to the firewall rules.
-//! Every few seconds it records the machine's usage.
+//! For a machine in a sandbox, the watchdog also restarts a lost uplink or router, and adds the host's new addresses to the
+//! firewall rules. Every few seconds it records the machine's usage, and what it has contacted.
 //!
 //! All its state is in the machine's folder, so it can be killed and restarted at any time. It exits with its machine. A file lock
 //! ensures that there is only one: the node passes the locked file as standard input, so the lock lasts as long as the process.
@@ -16,14 +16,12 @@ use std::{
     ffi::OsString,
     fs::{self, OpenOptions},
     io::{self, ErrorKind},
-    net::Ipv4Addr,
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::Path,
     process::Stdio,
     time::Duration,
 };
 
-use alloy_primitives::B256;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::{
     process::Command,
@@ -31,13 +29,17 @@ use tokio::{
 };
 
 use crate::{
-    KEEPER_COMMAND, console, dialer, egress, ending,
-    folder::{CONSOLE, lock},
+    KEEPER_COMMAND, console, dialer,
+    egress::Host,
+    ending,
+    flows::Recorder,
+    folder::{CONSOLE, lease_of, lock},
     launch, limits, meter,
     process::Process,
-    programs, qemu, reach,
+    programs, qemu, reach, router,
     state::remove_file,
-    subnet, uplink,
+    tap::Tap,
+    uplink,
 };
 
 /// The file that the watchdog holds locked. Running machines depend on its name.
@@ -50,6 +52,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// A watchdog ends within milliseconds after its machine.
 const GONE_WITHIN: Duration = Duration::from_secs(5);
+/// So do its uplink and its router.
+const HELPERS_GONE_WITHIN: Duration = Duration::from_secs(2);
 const GONE_POLL: Duration = Duration::from_millis(5);
 
 /// Polls between two readings of the meter and of the host's addresses. Each costs a request to QEMU, and a power failure loses
@@ -70,6 +74,8 @@ pub fn keep_machine(arguments: &[OsString]) -> io::Result<()> {
         Some(reach::DIAL) => dialer::run(rest),
         Some(reach::AWAIT_GREETING) => reach::await_greeting(rest),
         Some(reach::RELAY_UDP) => reach::relay_udp(rest),
+        Some(router::ROUTE) => router::run(),
+        Some(router::OPEN_SOCKETS) => router::open_sockets(rest),
         _ => Err(io::Error::other(format!("{KEEPER_COMMAND} is for the node alone, and knows no {step:?}"))),
     }
 }
@@ -89,29 +95,38 @@ fn run_in_current_dir() -> io::Result<()> {
 }
 
 async fn watch(dir: &Path) -> io::Result<()> {
-    let mut lease = B256::ZERO;
-    let name = dir.file_name().unwrap_or_default().as_encoded_bytes();
-    hex::decode_to_slice(name, lease.as_mut_slice())
-        .map_err(|_| io::Error::other(format!("{} is not the folder of a machine", dir.display())))?;
+    let lease = lease_of(dir)?;
     let Some(machine) = Process::find(lease, dir)? else { return Ok(()) };
     // They may have changed while there was no watchdog.
-    let mut addresses = Vec::new();
+    let mut host = Host::default();
+    let tap = Tap::of(dir, &machine);
+    let mut recorder: Option<Recorder> = None;
     // One future serves all polls, because creating it costs more than a poll.
     let mut end = std::pin::pin!(machine.ended());
     for poll in 1_u32.. {
         if let Ok(ended) = timeout(POLL_INTERVAL, &mut end).await {
-            // It is in its machine's group.
-            uplink::ended(dir).await;
+            if let Some(recorder) = recorder {
+                recorder.finish().await;
+            }
+            // They are in their machine's group.
+            let _ = timeout(HELPERS_GONE_WITHIN, unlocked(dir, &[uplink::LOG, router::LOG])).await;
             limits::sweep();
             return ended;
         }
         // The next poll retries whatever fails here.
-        let _ = uplink::restore(dir, &machine).await;
+        let _ = uplink::restore(dir, &machine, tap.is_some_and(|tap| tap.ipv6)).await;
+        if tap.is_some() {
+            let _ = router::ensure(Path::new("/proc/self/exe"), dir, &machine);
+        }
+        recorder = recorder.or_else(|| Recorder::open(lease, dir, &machine));
         if poll.is_multiple_of(METER_EVERY) {
             let _ = meter::note(dir, &machine).await;
+            if let Some(recorder) = &mut recorder {
+                recorder.record(&machine).await;
+            }
         }
         if poll % METER_EVERY == 1 {
-            follow_host(&machine, &mut addresses);
+            follow_host(&machine, Host::now(tap), &mut host);
         }
         for log in [CONSOLE, qemu::LOG] {
             // On a full disk it cannot be cut, and cannot grow either.
@@ -126,12 +141,11 @@ async fn watch(dir: &Path) -> io::Result<()> {
 }
 
 /// Keeps a machine from the addresses that its host has got since.
-fn follow_host(machine: &Process, known: &mut Vec<Ipv4Addr>) {
-    let now = subnet::host_addresses();
+fn follow_host(machine: &Process, now: Host, known: &mut Host) {
     if now == *known || !machine.has_own_network() {
         return;
     }
-    let applied = launch::apply(reach::in_namespace(machine.pid()).arg(launch::NFT), &egress::new_host(&now));
+    let applied = launch::apply(reach::in_namespace(machine.pid()).arg(launch::NFT), &now.changes());
     if applied.is_ok() {
         *known = now;
     }
@@ -147,14 +161,16 @@ pub(crate) fn ensure(program: &Path, dir: &Path) -> io::Result<()> {
     command.spawn().map(drop)
 }
 
-/// Waits until a machine's folder has no watchdog and no uplink. Its machine must have ended.
+/// Waits until nobody holds these locks of a machine's folder.
+async fn unlocked(dir: &Path, names: &[&str]) {
+    while names.iter().any(|name| matches!(lock(dir, name), Ok(None))) {
+        sleep(GONE_POLL).await;
+    }
+}
+
+/// Waits until a machine's folder has no watchdog, uplink or router. Its machine must have ended.
 pub(crate) async fn gone(dir: &Path) {
-    let free = async {
-        while [LOCK, uplink::LOG].iter().any(|name| matches!(lock(dir, name), Ok(None))) {
-            sleep(GONE_POLL).await;
-        }
-    };
-    if timeout(GONE_WITHIN, free).await.is_err() {
+    if timeout(GONE_WITHIN, unlocked(dir, &[LOCK, uplink::LOG, router::LOG])).await.is_err() {
         tracing::warn!(dir = %dir.display(), "the process beside a machine that has ended is still there");
     }
 }

@@ -1,22 +1,26 @@
 //! The optional capabilities of QEMU machines.
 
-use std::time::Duration;
+use std::{sync::PoisonError, time::Duration};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, Finding, KeptDisk, LeaseOrder, Parcel,
     backend::{
-        BulkMeter, Diagnostics, FreeSpace, ImageRevisions, Isolation, KeptDisks, Meter, Migration,
-        PortChanges, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
+        BulkMeter, Diagnostics, Flow, FlowGap, FlowLog, FreeSpace, ImageRevisions, Isolation, KeptDisks,
+        Meter, Migration, PortChanges, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
     },
 };
 use sublet_market::{Snapshot, SnapshotAction, Usage, ports::PortChange};
 
 use super::Hypervisor;
 use crate::{
-    accel, capacity, examine::examine_host, image, reach::Way, shared::Shared, state::StateDir, watchdog,
+    accel, capacity, examine::examine_host, flows, image, reach::Way, shared::Shared, state::StateDir,
+    watchdog,
 };
+
+/// For a caller that takes flows and never their gaps.
+const MAX_FLOW_GAPS: usize = 100_000;
 
 #[async_trait]
 impl ImageRevisions for Hypervisor {
@@ -101,6 +105,22 @@ impl Meter for Hypervisor {
 impl BulkMeter for Hypervisor {
     async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
         self.shared.usages().await
+    }
+}
+
+#[async_trait]
+impl FlowLog for Hypervisor {
+    async fn take_flows(&self) -> Result<Vec<Flow>, AdapterError> {
+        let (flows, gaps) = self.shared.blocking("read what machines have contacted", flows::take).await?;
+        let mut kept = self.flow_gaps.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.extend(gaps);
+        let excess = kept.len().saturating_sub(MAX_FLOW_GAPS);
+        kept.drain(..excess);
+        Ok(flows)
+    }
+
+    fn take_flow_gaps(&self) -> Vec<FlowGap> {
+        std::mem::take(&mut *self.flow_gaps.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -86,9 +86,10 @@ impl Shared {
         let processor = self.live_kind.get_or_try_init(|| self.find_live_kind()).await?;
         let revision = image::revision(&self.config.images_dir, &shape.image)?;
         let Shape { image, size: Resources { vcpus, memory_mib, disk_gib, .. } } = shape;
+        let tap = self.new_tap(&[]).await?;
         let version = env!("CARGO_PKG_VERSION");
         Ok(keccak256(format!(
-            "{version}\n{host}\n{processor}\n{image}\n{revision}\n{vcpus} {memory_mib} {disk_gib}\n{AGENT}"
+            "{version}\n{host}\n{processor}\n{image}\n{revision}\n{vcpus} {memory_mib} {disk_gib}\n{tap:?}\n{AGENT}"
         )))
     }
 }

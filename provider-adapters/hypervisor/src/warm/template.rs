@@ -92,13 +92,18 @@ impl Shared {
     /// The adapter whose machines are this one's templates.
     fn template_host(&self, config: HypervisorConfig) -> Self {
         let state = self.templates.state.clone();
-        // The guest sees no difference between a bridge and the internet.
+        // The guest sees no difference between a bridge and the internet, except that a bridge has no IPv6.
+        let mut taps = self.taps.clone();
+        if config.network == Network::Bridge {
+            taps.config.ipv6 = Some(false);
+        }
         let network = if config.network == Network::Bridge { Network::Internet } else { config.network };
         let config =
             HypervisorConfig { state_dir: state.root().into(), network, pinned_cpus: Vec::new(), ..config };
         Self {
             accel: self.accel.clone(),
             confines: self.confines.clone(),
+            taps,
             ..Self::new(config, self.owner, state)
         }
     }

@@ -109,9 +109,10 @@ impl HypervisorBench {
         self.sorted(lease).0
     }
 
-    /// The numbers of all other processes there: what looks after the machine.
+    /// The numbers of the processes there that look after the machine. They have no step, unlike its router.
     pub(crate) fn watchdogs(&self, lease: B256) -> Vec<i32> {
-        self.sorted(lease).1
+        let arguments = |pid: &i32| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        self.sorted(lease).1.into_iter().filter(|pid| arguments(pid).ends_with("keep-machine\0")).collect()
     }
 
     /// All that a machine of so many MiB has in its memory, read out of its QEMU.

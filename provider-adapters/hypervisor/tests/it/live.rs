@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use sublet_adapter::{Adapter, Connection, Doors, LeaseOrder, conformance::Bench as _};
+use sublet_adapter::{
+    Adapter, Connection, Doors, LeaseOrder,
+    conformance::{Bench as _, OWNER},
+};
+use sublet_adapter_hypervisor::{Hypervisor, HypervisorSection};
 use sublet_market::Access;
 use tokio::{
     io::{AsyncReadExt as _, duplex, sink},
@@ -91,6 +95,42 @@ mod long_suite {
         );
         to.deprovision(order.lease).await.unwrap();
         from.deprovision(first.lease).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_machine_goes_between_user_mode_and_taps_and_only_offloads_keep_it_from_going_back() {
+        let open = |enabled, offloads| {
+            let bench = HypervisorBench::new();
+            let mut section = HypervisorSection::from(bench.config.clone());
+            section.tap.enabled = enabled;
+            section.tap.offloads = offloads;
+            (Hypervisor::from_section(section, OWNER, 0).unwrap(), bench)
+        };
+        let hosts = [open(true, false), open(false, false), open(true, true), open(true, true)];
+        let (first, tenant) = &hosts[0];
+        let order = tenant.order("traveller").await;
+        let access = first.provision(&order).await.unwrap().access.unwrap();
+        tenant.ssh(&access, COUNT).await.unwrap();
+        let mut before = counted(tenant, &access).await;
+        let form =
+            async |host: &Hypervisor| host.mover().unwrap().live().unwrap().form(order.lease).await.unwrap();
+        let portable = form(first).await;
+        for [(from, _), (to, _)] in hosts.array_windows() {
+            to.mover().unwrap().expect(&order).await.unwrap();
+            let (here, there) = (form(from).await, form(to).await);
+            let other = to.mover().unwrap().live().unwrap().other_form(&there);
+            assert!(here == there || Some(&here) == other.as_ref(), "{here:?} {there:?}");
+            transfer((from, &order), (to, &order)).await;
+            from.mover().unwrap().fence(order.lease, true).await.unwrap();
+            let moved = to.provision(&order).await.unwrap().access.unwrap();
+            let after = counted(tenant, &moved).await;
+            assert!(after.0 > before.0 && after.1 == before.1, "{before:?} {after:?}");
+            before = after;
+            from.deprovision(order.lease).await.unwrap();
+        }
+        let (last, _) = &hosts[3];
+        assert!(form(last).await.difference(&portable).unwrap().contains("with network offloads"));
+        last.deprovision(order.lease).await.unwrap();
     }
 
     #[tokio::test]

@@ -16,8 +16,9 @@ use serde_json::{Map, Value, json};
 use sublet_tests::{
     archive, committees, first_answer, guest,
     hostile::Role,
-    infra, ingress, job_costs,
+    infra, ingress, job_costs, machine_network,
     network::{Ended, with_network},
+    outside::on_host,
     propagation, raise_descriptors,
     shaper::Shape,
     sizes, start,
@@ -68,6 +69,7 @@ enum Part {
     Ingress,
     Jobs,
     Guest,
+    Network,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
@@ -116,12 +118,24 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
         Some(Part::Ingress) => return Box::pin(with_network("ingress", &mut ingress::Bench)).await,
         Some(Part::Jobs) => return Box::pin(with_network("jobs", &mut job_costs::Bench)).await,
         Some(Part::Guest) => return Box::pin(with_network("guest", &mut guest::Bench)).await,
+        Some(Part::Network) => return Box::pin(connect_machines()).await,
         Some(_) => return Ok(Ended::Told),
         None => {}
     }
     compare(&mut figures);
     let path = write_report("bench", &figures)?;
     say(&format!("report: {}", path.display()))?;
+    Ok(Ended::Told)
+}
+
+/// The network of machines, on a host with an internet of its own.
+async fn connect_machines() -> anyhow::Result<Ended> {
+    match on_host(["bench", "--only", "network"])? {
+        Some(mut again) => {
+            ensure!(again.status()?.success(), "the benchmark has failed; it needs user namespaces")
+        }
+        None => machine_network::measure().await?,
+    }
     Ok(Ended::Told)
 }
 

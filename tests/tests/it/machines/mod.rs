@@ -1,7 +1,7 @@
 //! What a tenant gets of a machine, and what it does not get: seen from inside a real one. `make machine-test` runs all that
 //! is here.
 
-mod net;
+pub(crate) mod net;
 
 mod debian_suite {
     mod packages;
@@ -23,7 +23,7 @@ use nix::{
 };
 use sublet::offline::setup::{Setup, init};
 use sublet_adapter::{Adapter as _, LeaseOrder, conformance::OWNER};
-use sublet_adapter_hypervisor::{AccelChoice, Hypervisor, HypervisorConfig};
+use sublet_adapter_hypervisor::{AccelChoice, Hypervisor, HypervisorConfig, HypervisorSection, TapConfig};
 use sublet_base::{home::Home, ssh};
 use sublet_market::{Access, Manifest, Resources};
 use sublet_tests::{images, outside::on_host, sublet_binary};
@@ -47,6 +47,13 @@ pub(crate) fn is_host() -> bool {
     false
 }
 
+/// The settings of a host whose machines have QEMU's user-mode network, as those of a host that allows no taps.
+pub(crate) fn user_mode() -> TapConfig {
+    let mut tap = TapConfig::default();
+    tap.enabled = false;
+    tap
+}
+
 /// A machine and its tenant, without a market around them.
 pub(crate) struct Machine {
     dir: TempDir,
@@ -64,6 +71,14 @@ impl Machine {
 
     /// On a host and by an order that are a little different.
     pub(crate) async fn start_with(change: impl FnOnce(&mut HypervisorConfig, &mut LeaseOrder)) -> Self {
+        Self::start_on(TapConfig::default(), change).await
+    }
+
+    /// The same with other settings for taps.
+    pub(crate) async fn start_on(
+        tap: TapConfig,
+        change: impl FnOnce(&mut HypervisorConfig, &mut LeaseOrder),
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         init(&Home::new(dir.path().join("tenant")), &Setup::default()).unwrap();
         let unit = Resources { vcpus: 1, memory_mib: MEMORY_MIB, disk_gib: 1, ..Resources::default() };
@@ -91,7 +106,9 @@ impl Machine {
             traits: Default::default(),
         };
         change(&mut config, &mut order);
-        let host = Hypervisor::new(config.clone(), OWNER).unwrap();
+        let mut section = HypervisorSection::from(config.clone());
+        section.tap = tap;
+        let host = Hypervisor::from_section(section, OWNER, 0).unwrap();
         let access = host.provision(&order).await.unwrap().access.unwrap();
         host.stop_after(lease, AT_MOST).await.unwrap();
         Self { dir, config, host, lease, access, order }
@@ -135,7 +152,7 @@ impl Machine {
     }
 
     /// The one of them whose name begins so.
-    fn process(&self, program: &str) -> i32 {
+    pub(crate) fn process(&self, program: &str) -> i32 {
         let processes = self.processes();
         let found = processes.iter().find(|(name, _)| name.starts_with(program));
         found.unwrap_or_else(|| panic!("no {program} in {processes:?}")).1

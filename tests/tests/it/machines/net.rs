@@ -13,7 +13,7 @@ use nix::{
     unistd::Pid,
 };
 use sublet_adapter::{Adapter as _, Datagrams, ErrorKind, InstanceState, write_datagram};
-use sublet_adapter_hypervisor::{Bridge, Network};
+use sublet_adapter_hypervisor::{Bridge, Network, TapConfig};
 use sublet_tests::{
     attack::{Attack, Attacker},
     outside::{HOST, Internet, SERVER, SINK, SOURCE, VISITOR},
@@ -24,7 +24,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Machine, is_host};
+use super::{Machine, is_host, user_mode};
 
 const POLL: Duration = Duration::from_millis(100);
 const MBPS: u32 = 8;
@@ -57,7 +57,7 @@ const NEVER: [&str; 20] = [
 ];
 
 /// What the machine hears at each place, all asked at once.
-pub(super) async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
+pub(crate) async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
     let ask =
         "ask() { r=$(nc -w 5 $1 $2 </dev/null 2>/dev/null | head -n 1); echo \"$1 $2 ${r:-nothing}\"; }\n";
     let all: String = places.iter().map(|place| format!("ask {place} &\n")).collect();
@@ -67,7 +67,7 @@ pub(super) async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
     lines
 }
 
-pub(super) fn each(places: &[&str], word: &str) -> Vec<String> {
+pub(crate) fn each(places: &[&str], word: &str) -> Vec<String> {
     let mut lines: Vec<String> = places.iter().map(|place| format!("{place} {word}")).collect();
     lines.sort();
     lines
@@ -96,18 +96,25 @@ pub(super) fn serve_on_host() {
 
 #[test]
 fn a_machine_reaches_the_internet_and_nothing_else() {
+    reaches_the_internet_and_nothing_else(TapConfig::default());
+}
+
+fn reaches_the_internet_and_nothing_else(tap: TapConfig) {
     if !is_host() {
         return;
     }
     let internet = Internet::connect().unwrap();
     serve_on_host();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let machine = Machine::start_with(|config, order| {
+        let wants_tap = tap.enabled;
+        let machine = Machine::start_on(tap, |config, order| {
             config.network = Network::Internet;
             config.allowed_networks = vec!["203.0.113.0/24".parse().unwrap()];
             order.unit.net_mbps = MBPS;
         })
         .await;
+        let devices = std::fs::read_to_string(format!("/proc/{}/net/dev", machine.process("qemu"))).unwrap();
+        assert_eq!(devices.contains("tap0"), wants_tap, "{devices}");
         reaches(&machine).await;
         is_as_fast_as_sold(&machine).await;
         is_cut_off(&machine).await;
@@ -226,6 +233,11 @@ mod long_suite {
     use super::*;
 
     #[test]
+    fn without_a_tap_a_machine_reaches_the_internet_and_nothing_else() {
+        reaches_the_internet_and_nothing_else(user_mode());
+    }
+
+    #[test]
     fn on_a_bridge_a_machine_has_an_address_of_its_own_and_the_same_rules() {
         if !is_host() {
             return;
@@ -268,7 +280,12 @@ mod long_suite {
 
     #[tokio::test]
     async fn ports_of_the_manifest_are_reached_though_a_machine_has_no_network() {
-        let machine = Machine::start_with(|_, order| order.manifest.ports = vec![8080]).await;
+        reaches_ports(TapConfig::default()).await;
+        reaches_ports(user_mode()).await;
+    }
+
+    async fn reaches_ports(tap: TapConfig) {
+        let machine = Machine::start_on(tap, |_, order| order.manifest.ports = vec![8080]).await;
         let serve = "echo 'read line; echo \"got $line\"' >/tmp/serve
         for port in 8080 8081
         do
@@ -301,7 +318,12 @@ mod long_suite {
 
     #[tokio::test]
     async fn datagrams_reach_the_udp_ports_of_the_manifest_and_their_answers_come_back() {
-        let machine = Machine::start_with(|_, order| order.manifest.udp_ports = vec![53]).await;
+        reaches_udp_ports(TapConfig::default()).await;
+        reaches_udp_ports(user_mode()).await;
+    }
+
+    async fn reaches_udp_ports(tap: TapConfig) {
+        let machine = Machine::start_on(tap, |_, order| order.manifest.udp_ports = vec![53]).await;
         // The one speaker of UDP in the smallest image: WireGuard, which greets a peer at the machine's gateway.
         let greet = "modprobe wireguard && ip link add dev wg0 type wireguard && wg genkey >/tmp/key &&
         wg set wg0 private-key /tmp/key listen-port 53 peer $(wg genkey | wg pubkey) endpoint 10.0.2.2:53 \\

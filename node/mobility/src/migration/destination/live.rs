@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use sublet_adapter::{Doors, EMULATED, ErrorKind, LiveMover, carry};
 use sublet_base::failpoint;
-use sublet_market::{MoveAnswer, MoveProgress, MoveRequest};
+use sublet_market::{Form, MoveAnswer, MoveProgress, MoveRequest};
 use tokio::{io::copy_bidirectional, time::Instant};
 
 use super::{Destination, Fault, cut, refused, stop_unless_begun};
@@ -24,8 +24,7 @@ impl Destination<'_> {
             tracing::info!(lease = %self.order.to, "machines are emulated here: this one stands still on its way");
             return Ok(false);
         }
-        let request = MoveRequest::Live { order: self.order, form };
-        let who = match self.ask(&request).await?.0 {
+        let who = match self.ask_to_travel(live, form).await? {
             MoveAnswer::Travels(who) => who,
             MoveAnswer::Refused(why) if or_cold => {
                 tracing::info!(lease = %self.order.to, why, "the machine cannot come while it runs: it stands still on its way");
@@ -47,6 +46,18 @@ impl Destination<'_> {
         let away_ms = u128::from(release.still_ms).saturating_add(come.elapsed().as_millis());
         tracing::info!(lease = %self.order.to, from = %self.order.from, away_ms, "the machine runs here, and its other provider has let it go");
         Ok(true)
+    }
+
+    /// Asks the source for its machine in this form, and in the backend's other one if the hypervisor is what differs.
+    async fn ask_to_travel(&self, live: &dyn LiveMover, form: Form) -> Result<MoveAnswer, Fault> {
+        let request = |form| MoveRequest::Live { order: self.order, form };
+        let answer = self.ask(&request(form.clone())).await?.0;
+        match (&answer, live.other_form(&form)) {
+            (MoveAnswer::Refused(why), Some(other)) if why.contains(&form.engine) => {
+                Ok(self.ask(&request(other)).await?.0)
+            }
+            _ => Ok(answer),
+        }
     }
 
     /// Carries disk and memory, until there is a machine that stands still. Gives the hash of its memory's stream.

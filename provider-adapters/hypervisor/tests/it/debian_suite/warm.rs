@@ -174,14 +174,9 @@ async fn one_template_serves_machines_with_and_without_udp_ports_and_each_is_con
     let plain = host.order("plain").await;
     let mut with_port = host.order("udp").await;
     with_port.manifest.udp_ports = vec![7];
-    for (order, restrict, network) in
-        [(&plain, "restrict=on", ""), (&with_port, "restrict=off", "10.0.2.2\n10.0.2.3")]
-    {
+    for (order, network) in [(&plain, ""), (&with_port, "10.0.2.2\n10.0.2.3")] {
         let access = debian::boot(&*host.adapter, order).await;
-        assert!(host.is_warm(order).await, "{restrict}");
-        let qemu =
-            fs::read_to_string(format!("/proc/{}/cmdline", host.bench.processes(order.lease)[0])).unwrap();
-        assert!(qemu.contains(restrict), "{qemu}");
+        assert!(host.is_warm(order).await, "{network}");
         assert_eq!(host.ssh(&access, NETWORK).await, network);
         host.ssh(&access, ECHO).await;
     }

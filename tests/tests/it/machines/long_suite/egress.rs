@@ -13,6 +13,7 @@ use crate::{
     machines::{
         Machine, is_host,
         net::{each, probe, serve_on_host},
+        user_mode,
     },
     support::SOON,
 };
@@ -55,6 +56,13 @@ fn a_tenant_finds_no_way_round_the_rules() {
         internet.add_to_host(LATER).unwrap();
         finds_neither_host_nor_neighbour(&machine).await;
         cannot_forge_its_address(&machine).await;
+        assert_eq!(scan(&machine).0, 0.0, "beside a tap, QEMU has no network of its own");
+        machine.end().await;
+        let machine = Machine::start_on(user_mode(), |config, _| {
+            config.network = Network::Internet;
+            config.allowed_networks = vec![SERVER.parse().unwrap()];
+        })
+        .await;
         cannot_scan(&machine);
         machine.end().await;
     });
@@ -87,13 +95,18 @@ async fn cannot_forge_its_address(machine: &Machine) {
 }
 
 /// From where QEMU is, as one that was taken over would: an emulated guest is too slow to reach the limit.
-fn cannot_scan(machine: &Machine) {
+fn scan(machine: &Machine) -> (f64, f64) {
     let mut scan = Command::new("nsenter");
     scan.args(["--target", &machine.process("qemu").to_string(), "--net", "python3", "-c", SCAN, SERVER]);
     let done = scan.output().unwrap();
     let said = String::from_utf8_lossy(&done.stdout);
     let (sent, seconds) = said.trim().split_once(' ').unwrap_or_else(|| panic!("{done:?}"));
-    let [sent, seconds] = [sent, seconds].map(|number| number.parse::<f64>().unwrap());
+    (sent.parse().unwrap(), seconds.parse().unwrap())
+}
+
+/// A guest on a tap meets the same limit.
+fn cannot_scan(machine: &Machine) {
+    let (sent, seconds) = scan(machine);
     assert!(sent > 0.0 && sent <= FLOWS.0 + FLOWS.1 * seconds.ceil(), "{sent} flows in {seconds} s");
     Trial { name: "a scan", got: format!("{sent} of 3000 new flows in {seconds:.2} s") }.record().unwrap();
 }
