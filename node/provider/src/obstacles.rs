@@ -151,7 +151,8 @@ impl Obstacles {
             } else {
                 unsold.min(unreserved.units_of(&terms.unit))
             };
-            all.extend(self.refusal_of_backend(series, terms, units).await);
+            let refusal = self.refusal_of_backend(series, terms, units).await;
+            all.extend(refusal.or_else(|| lack_of_disk(series, terms, &capacity)));
         }
         if self.offers.recheck().doubts_funds() {
             let lacking = self.lack_of_funds(&templates, &commitments).await?;
@@ -243,7 +244,7 @@ fn lack_of_room(
     [capacity, free, unreserved]: [Resources; 3],
 ) -> Option<Obstacle> {
     if !capacity.covers(unit) {
-        let remedy = "raise the capacity in node.toml, or cancel the offer and post a smaller one";
+        let remedy = "free some disk space, raise the capacity in node.toml, or post a smaller offer";
         return Some(Obstacle::new(
             Extent::Offer(series),
             "one unit is larger than the whole capacity",
@@ -253,6 +254,15 @@ fn lack_of_room(
     (free.covers(unit) && !unreserved.covers(unit)).then(|| {
         let remedy = "post it with a --max-duration that ends before them, or sublet reserve retire NUMBER";
         Obstacle::new(Extent::Units(series), "its room is set aside for reservations", remedy)
+    })
+}
+
+/// Reports an offer whose units no longer fit the disk, which a backend sells less of when other files take its space.
+fn lack_of_disk(series: u64, terms: &OfferTerms, capacity: &Resources) -> Option<Obstacle> {
+    let fitting = capacity.disk_gib.checked_div(terms.unit.disk_gib)?;
+    (fitting < terms.units && terms.unit != storage::UNIT).then(|| {
+        let what = format!("the host has {} GiB of disk for leases, enough for {fitting}", capacity.disk_gib);
+        Obstacle::new(Extent::Units(series), what, "free some space, or offer less")
     })
 }
 

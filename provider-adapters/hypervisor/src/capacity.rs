@@ -102,8 +102,7 @@ pub(crate) fn check_disk(free_bytes: Option<u64>) -> Result<(), AdapterError> {
 /// Whether a machine's whole disk would find its space beside what is promised to others: disks grow as they are written,
 /// and whoever has bought one may fill it.
 pub(crate) fn check_space(space: &Space, overcommit: u32, disk_gib: u32) -> Result<(), AdapterError> {
-    let have = space.free.saturating_add(space.written).saturating_mul(overcommit.into());
-    let left = have.saturating_sub(space.promised);
+    let left = space.left(overcommit);
     if left >= u64::from(disk_gib) << 30 {
         return Ok(());
     }

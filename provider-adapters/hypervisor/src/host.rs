@@ -1,6 +1,6 @@
 //! What a host needs before it can run machines, with remedies.
 
-use std::{io, path::Path};
+use std::{fs, io, path::Path};
 
 use sublet_adapter::AdapterError;
 use sublet_market::Resources;
@@ -9,7 +9,13 @@ use crate::{
     config::HypervisorConfig,
     limits::{self, OVERHEAD_MIB},
     programs::{SETSID, missing, run, version},
+    space,
 };
+
+/// MiB that the host keeps of its free memory, at least.
+const KEPT_MIB: u64 = 512;
+/// Spare memory is a multiple of so many MiB.
+const STEP_MIB: u64 = 256;
 
 /// The programs are there and can be started.
 pub(crate) async fn check_programs(config: &HypervisorConfig) -> Result<(), AdapterError> {
@@ -30,6 +36,22 @@ pub(crate) fn memory_warning(config: &HypervisorConfig) -> Option<AdapterError> 
     HostSize::of(&config.state_dir).ok()?.memory_warning(&config.capacity, config.overcommit)
 }
 
+/// What this host can sell now beside its own work, with the machines' disks in `state_dir`. It keeps one core in eight, a
+/// tenth of its memory beyond what is in use, and some disk.
+///
+/// # Errors
+/// The host cannot be measured.
+pub fn spare_capacity(state_dir: &Path) -> Result<Resources, AdapterError> {
+    let size = HostSize::of(state_dir)?;
+    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let available = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
+    let available = available.and_then(|kib| kib.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    let available_mib = available.map(|kib| kib >> 10).ok_or_else(|| {
+        AdapterError::configuration("cannot tell how much memory is free", "see that /proc can be read")
+    })?;
+    Ok(size.spare(available_mib))
+}
+
 /// What this host has that machines can use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HostSize {
@@ -37,6 +59,7 @@ pub(crate) struct HostSize {
     memory_mib: u64,
     /// The whole file system of the state folder.
     disk_mib: u64,
+    free_disk_mib: u64,
 }
 
 impl HostSize {
@@ -59,7 +82,24 @@ impl HostSize {
             cores: u64::try_from(cores.get()).unwrap_or(u64::MAX),
             memory_mib: memory >> 20,
             disk_mib: disk.f_blocks.saturating_mul(disk.f_frsize) >> 20,
+            free_disk_mib: disk.f_bavail.saturating_mul(disk.f_frsize) >> 20,
         })
+    }
+
+    fn spare(&self, available_mib: u64) -> Resources {
+        let number = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+        let memory = available_mib.saturating_sub((self.memory_mib / 10).max(KEPT_MIB));
+        // At worst each vCPU is a machine, and QEMU's memory for them must not leave the guests without any.
+        let machines = memory / (limits::overhead_mib(1, 1, 0) + 2 * STEP_MIB);
+        let vcpus = number(self.cores.saturating_sub(self.cores.div_ceil(8)).min(machines).max(1));
+        let memory = memory.saturating_sub(limits::overhead_mib(vcpus, vcpus, number(memory)));
+        let disk = (self.free_disk_mib << 20).saturating_sub(space::reserve(self.disk_mib << 20));
+        Resources {
+            vcpus,
+            memory_mib: number(memory - memory % STEP_MIB),
+            disk_gib: number(disk >> 30),
+            ..Resources::default()
+        }
     }
 
     fn memory_warning(&self, capacity: &Resources, overcommit: u32) -> Option<AdapterError> {
@@ -108,10 +148,26 @@ impl HostSize {
 mod tests {
     use super::*;
 
-    const HOST: HostSize = HostSize { cores: 2, memory_mib: 24_105, disk_mib: 252 << 10 };
+    const HOST: HostSize =
+        HostSize { cores: 2, memory_mib: 24_105, disk_mib: 252 << 10, free_disk_mib: 54 << 10 };
 
     fn capacity(vcpus: u32, memory_mib: u32, disk_gib: u32) -> Resources {
         Resources { vcpus, memory_mib, disk_gib, ..Resources::default() }
+    }
+
+    #[test]
+    fn what_is_spare_passes_the_checks_and_leaves_the_host_its_share() {
+        for (cores, available_mib, vcpus) in
+            [(1, 20_000, 1), (2, 20_000, 1), (16, 24_105, 14), (64, 5_000, 3)]
+        {
+            let host = HostSize { cores, ..HOST };
+            let spare = host.spare(available_mib);
+            assert_eq!((spare.vcpus, spare.disk_gib), (vcpus, 50), "{spare:?}");
+            assert!((1_024..available_mib - 2_410).contains(&u64::from(spare.memory_mib)), "{spare:?}");
+            host.check(&spare, 1).unwrap();
+            assert!(host.memory_warning(&spare, 1).is_none());
+        }
+        assert_eq!(HostSize { free_disk_mib: 1_024, ..HOST }.spare(1_000), capacity(1, 0, 0));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Whose machines are in `state_dir`: one node at a time uses the folder, and it leaves alone what is another's there.
 
-use std::io;
+use std::{io, sync::Arc};
 
 use alloy_primitives::B256;
 use sublet_adapter::AdapterError;
@@ -43,7 +43,7 @@ impl Shared {
         self.blocking("read a lease's record", move |state| Ok(state.is_anothers(lease, us))).await
     }
 
-    /// What is left of the configured capacity beside the machines of others.
+    /// What is left of the configured capacity beside the machines of others, and beside the host's own files.
     pub(crate) async fn capacity(&self) -> Result<Resources, AdapterError> {
         let us = self.owner;
         let others = move |state: &StateDir| -> io::Result<Vec<Resources>> {
@@ -64,7 +64,12 @@ impl Shared {
                 );
             });
         }
-        let left = others.iter().try_fold(self.config.capacity, |left, other| left.checked_sub(other));
+        let (capacity, overcommit) = (self.config.capacity, self.config.overcommit);
+        let limit = Arc::clone(&self.disk_limit);
+        let on_the_way = self.on_the_way.bytes();
+        let measure = move |state: &StateDir| limit.gib(state, capacity.disk_gib, overcommit, on_the_way);
+        let all = Resources { disk_gib: self.blocking("look for free space", measure).await?, ..capacity };
+        let left = others.iter().try_fold(all, |left, other| left.checked_sub(other));
         Ok(left.unwrap_or_default())
     }
 }

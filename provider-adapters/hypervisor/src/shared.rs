@@ -13,8 +13,9 @@ use crate::{
     confidential::Confidential,
     config::{Accel, HypervisorConfig},
     dialer::Dialers,
-    space::{OnTheWay, Space},
+    space::{DiskLimit, OnTheWay, Space},
     state::StateDir,
+    tap::Taps,
     warm::templates::Templates,
 };
 
@@ -47,8 +48,10 @@ pub(crate) struct Shared {
     pub(crate) confines: OnceCell<bool>,
     /// What snapshots that are on their way take of the disk.
     pub(crate) on_the_way: OnTheWay,
+    pub(crate) disk_limit: Arc<DiskLimit>,
     pub(crate) templates: Templates,
     pub(crate) dialers: Dialers,
+    pub(crate) taps: Taps,
 }
 
 impl Shared {
@@ -71,7 +74,9 @@ impl Shared {
             claim: OnceCell::new(),
             others_told: Once::new(),
             on_the_way: OnTheWay::default(),
+            disk_limit: Arc::default(),
             dialers: Dialers::default(),
+            taps: Taps::default(),
             config,
         }
     }

@@ -6,9 +6,10 @@ use std::{
     os::unix::fs::MetadataExt as _,
     path::Path,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
+    time::{Duration, Instant},
 };
 
 use crate::{
@@ -18,6 +19,11 @@ use crate::{
 
 /// Where a qcow2 file says how many snapshots it has, in 4 bytes, big-endian.
 const COUNT_AT: usize = 60;
+/// The capacity is asked for twice a second, and each change of it signs the offers anew. An order is checked against the
+/// space of that moment.
+const MEASURE_EVERY: Duration = Duration::from_secs(5);
+/// Bytes: enough for a system's logs and an upgrade of its packages.
+const MAX_RESERVE: u64 = 4 << 30;
 
 /// A file system's bytes, as far as machines' disks are concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +34,59 @@ pub(crate) struct Space {
     pub(crate) written: u64,
     /// The full sizes of all machines' disks, and what their snapshots keep.
     pub(crate) promised: u64,
+}
+
+impl Space {
+    /// What all machines' disks may be together, GiB: the `leased_gib` that they are, and what is promised to nobody beyond the
+    /// `reserve` in bytes.
+    fn for_disks_gib(&self, leased_gib: u32, overcommit: u32, reserve: u64) -> u32 {
+        let left = self.left(overcommit).saturating_sub(reserve) >> 30;
+        leased_gib.saturating_add(u32::try_from(left).unwrap_or(u32::MAX))
+    }
+
+    /// Bytes that are promised to nobody, each being leased `overcommit` times.
+    pub(crate) fn left(&self, overcommit: u32) -> u64 {
+        let have = self.free.saturating_add(self.written).saturating_mul(overcommit.into());
+        have.saturating_sub(self.promised)
+    }
+}
+
+/// Follows the space that the host's other files leave for disks.
+#[derive(Debug, Default)]
+pub(crate) struct DiskLimit(Mutex<Option<(Instant, u32)>>);
+
+impl DiskLimit {
+    /// The limit in GiB, measured at most [`MEASURE_EVERY`] ago. It is never below what machines have, nor above the
+    /// `configured` GiB. `on_the_way` is what transfers may still write, in bytes.
+    pub(crate) fn gib(
+        &self,
+        state: &StateDir,
+        configured: u32,
+        overcommit: u32,
+        on_the_way: u64,
+    ) -> io::Result<u32> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, gib)) = last.filter(|(at, _)| at.elapsed() < MEASURE_EVERY) {
+            return Ok(gib);
+        }
+        let Some(mut space) = state.space()? else { return Ok(configured) };
+        space.promised = space.promised.saturating_add(on_the_way);
+        let records = state.leases()?.into_iter().filter_map(|lease| state.load(lease).ok().flatten());
+        let leased = records.fold(0, |sum: u32, record| sum.saturating_add(record.total().disk_gib));
+        let disk = rustix::fs::statvfs(state.root())?;
+        let reserve = reserve(disk.f_blocks.saturating_mul(disk.f_frsize));
+        let gib = space.for_disks_gib(leased, overcommit, reserve).min(configured);
+        if gib != last.map_or(configured, |(_, before)| before) {
+            tracing::info!(gib, configured, "the disk that is sold follows the host's free space");
+        }
+        *last = Some((Instant::now(), gib));
+        Ok(gib)
+    }
+}
+
+/// The bytes of a file system of this size that are not offered, so that the host itself can still write.
+pub(crate) fn reserve(size: u64) -> u64 {
+    (size / 20).min(MAX_RESERVE)
 }
 
 impl StateDir {
@@ -122,6 +181,23 @@ impl Drop for Reserved {
 mod tests {
 
     use super::*;
+
+    #[test]
+    fn less_disk_is_sold_when_other_files_grow_and_never_less_than_is_leased() {
+        let gib = |gib: u64| gib << 30;
+        // Two leases of 10 GiB.
+        let sold = |free, written, snapshots: u64, overcommit| {
+            let space = Space { free: gib(free), written: gib(written), promised: gib(20 + snapshots) };
+            space.for_disks_gib(20, overcommit, gib(4))
+        };
+        assert_eq!(sold(50, 5, 0, 1), 51);
+        assert_eq!(sold(40, 5, 0, 1), 41, "the owner has written 10 GiB");
+        assert_eq!(sold(40, 15, 0, 1), 51, "tenants have, or kept disks, which give way");
+        assert_eq!(sold(50, 5, 5, 1), 46, "a snapshot keeps 5 GiB");
+        assert_eq!(sold(0, 5, 0, 1), 20);
+        assert_eq!(sold(50, 5, 0, 2), 106);
+        assert_eq!([reserve(gib(20)), reserve(gib(2_000))], [gib(1), gib(4)]);
+    }
 
     #[test]
     fn a_snapshot_takes_what_was_written_and_no_more_than_a_disk_each() {

@@ -35,6 +35,7 @@ use crate::{
     machine::{self, Entry, READY, STOPPED},
     network,
     server::Kind,
+    spare::DiskLimit,
 };
 
 const PAUSE: Duration = Duration::from_millis(200);
@@ -58,6 +59,7 @@ pub struct Incus {
     server: OnceCell<Kind>,
     images: OnceCell<Images>,
     noted: Lock<Option<Instant>>,
+    disk_limit: DiskLimit,
 }
 
 impl Incus {
@@ -71,7 +73,20 @@ impl Incus {
         let (locks, consoles, room) = (LeaseLocks::default(), LeaseLocks::default(), Mutex::default());
         let (server, images) = (OnceCell::new(), OnceCell::new());
         let (addresses, noted) = (Mutex::default(), Lock::default());
-        Ok(Self { client, config, owner, locks, consoles, room, addresses, server, images, noted })
+        let disk_limit = DiskLimit::default();
+        Ok(Self {
+            client,
+            config,
+            owner,
+            locks,
+            consoles,
+            room,
+            addresses,
+            server,
+            images,
+            noted,
+            disk_limit,
+        })
     }
 
     /// Creates the network of the leases if it is missing, and applies its rules. [`Backend::check`] does the same, but with a
@@ -309,10 +324,11 @@ impl Backend for Incus {
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
-        let entries = self.all().await?;
-        let others = entries.iter().filter(|entry| entry.owner() != Some(self.owner)).map(Entry::total);
-        let mut left = Some(self.config.capacity);
-        for other in others {
+        let entries = self.everything().await?;
+        let disk_gib = self.disk_limit.gib(&self.client, &self.config, &entries).await;
+        let others = entries.iter().filter(|entry| !entry.is_kept() && entry.owner() != Some(self.owner));
+        let mut left = Some(Resources { disk_gib, ..self.config.capacity });
+        for other in others.map(Entry::total) {
             left = left.and_then(|left| left.checked_sub(&other));
         }
         Ok(left.unwrap_or_default())

@@ -43,6 +43,7 @@ mod relocate;
 mod server;
 mod snapshots;
 mod socket;
+mod spare;
 mod subnet;
 #[cfg(test)]
 mod tests;
@@ -51,3 +52,4 @@ mod tls;
 pub use adapter::Incus;
 pub use config::{IncusConfig, IncusImage, Isolation};
 pub use relocate::Place;
+pub use spare::{published_images, spare_capacity};

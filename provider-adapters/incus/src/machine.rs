@@ -60,6 +60,15 @@ struct State {
     memory: Memory,
     #[serde(default)]
     network: Option<BTreeMap<String, Card>>,
+    #[serde(default)]
+    disk: Option<BTreeMap<String, Disk>>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Disk {
+    /// Bytes; 0 or negative where the pool cannot tell.
+    usage: i64,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -176,6 +185,12 @@ impl Entry {
 
     pub(crate) fn total(&self) -> Resources {
         self.made().map(|made| made.total()).unwrap_or_default()
+    }
+
+    /// The bytes that its disk takes of the pool; 0 where the pool cannot tell.
+    pub(crate) fn written(&self) -> u64 {
+        let root = self.state.as_ref().and_then(|state| state.disk.as_ref()?.get("root"));
+        root.and_then(|root| u64::try_from(root.usage).ok()).unwrap_or_default()
     }
 
     /// Whether only its disk is left of it.

@@ -64,6 +64,44 @@ fn with_images(driver: &'static str, properties: Value) -> (Incus, TempDir) {
     })
 }
 
+/// Two members with 16 threads and 64 GiB of memory, each of which sees `free_gib` in a pool of this driver.
+fn with_pool(driver: &'static str, free_gib: Option<u64>) -> (Incus, TempDir) {
+    let member = |name: &str| json!({ "server_name": name, "status": "Online" });
+    scripted(move |path| match path.split('?').next()? {
+        "/1.0" => Some(json!({ "environment": { "server_clustered": true } })),
+        "/1.0/cluster/members" => Some(json!([member("a"), member("b")])),
+        "/1.0/resources" => {
+            Some(json!({ "cpu": { "total": 16 }, "memory": { "total": 64_u64 << 30, "used": 8_u64 << 30 } }))
+        }
+        "/1.0/storage-pools/default" => Some(json!({ "driver": driver })),
+        "/1.0/storage-pools/default/resources" => Some(free_gib.map_or_else(
+            || json!({ "error_code": 403 }),
+            |free| json!({ "space": { "total": 100_u64 << 30, "used": (100 - free) << 30 } }),
+        )),
+        "/1.0/images/aliases" => Some(json!([{ "name": "sublet/debian-12" }, { "name": "mine" }])),
+        _ => None,
+    })
+}
+
+#[tokio::test]
+async fn the_disk_that_is_sold_follows_the_pool_where_its_space_is_known() {
+    for (driver, free_gib, sold_gib) in
+        [("zfs", Some(50), 20), ("zfs", Some(6), 12), ("ceph", Some(6), 6), ("zfs", None, 20)]
+    {
+        let (adapter, _dir) = with_pool(driver, free_gib);
+        assert_eq!(adapter.capacity().await.unwrap(), size(sold_gib), "{driver} with {free_gib:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_tells_what_it_can_spare_and_which_images_are_for_sale() {
+    let (adapter, _dir) = with_pool("zfs", Some(50));
+    let spare = crate::spare_capacity(&adapter.config).await.unwrap();
+    assert_eq!(spare, Resources { vcpus: 28, memory_mib: 101_376, disk_gib: 90, ..Resources::default() });
+    let images = crate::published_images(&adapter.config).await.unwrap();
+    assert_eq!((images.len(), images["debian-12"].alias.as_str()), (1, "sublet/debian-12"));
+}
+
 #[tokio::test]
 async fn only_a_kind_that_all_images_boot_is_offered() {
     for (isolation, driver, kinds, expected) in [
