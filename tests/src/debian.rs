@@ -4,6 +4,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command as Blocking, ExitCode},
+    time::Duration,
 };
 
 use anyhow::{Context as _, ensure};
@@ -17,13 +18,30 @@ use sublet::{
 use tokio::process::Command;
 
 use crate::{
-    command::run,
+    command::run_within,
     network::{Tale, conclude, with_network},
     shaper::{Relay, Shape},
 };
 
 /// What a container's user calls the market's file.
 pub const NETWORK_FILE: &str = "/join/network.json";
+/// The image of `packaging/systemd.Dockerfile`.
+pub const WITH_SYSTEMD: [&str; 1] = ["sublet-systemd:test"];
+/// What systemd, and the namespaces of machines, need in a container.
+pub const FOR_SYSTEMD: [&str; 10] = [
+    "--cap-add=SYS_ADMIN",
+    "--cap-add=NET_ADMIN",
+    "--security-opt=seccomp=unconfined",
+    "--security-opt=apparmor=unconfined",
+    "--security-opt=systempaths=unconfined",
+    "--cgroupns=host",
+    "--tmpfs=/run",
+    "--tmpfs=/tmp:exec",
+    "--volume=/sys/fs/cgroup:/sys/fs/cgroup:rw",
+    "--env=container=docker",
+];
+/// For what hangs. The longest commands install QEMU, or build and try images.
+const LIMIT: Duration = Duration::from_secs(900);
 
 /// Debian packages, as the Makefile's targets make them.
 #[derive(Debug, Args)]
@@ -165,7 +183,7 @@ fn join_dir(net: &Devnet) -> anyhow::Result<PathBuf> {
 async fn docker(args: &[&str]) -> anyhow::Result<String> {
     let mut command = Command::new("docker");
     command.args(args);
-    let said = run(command).await?;
+    let said = run_within(LIMIT, command).await?;
     // Why it cannot start a command at all, docker says on the command's own output.
     let why = if said.stderr.trim().is_empty() { &said.stdout } else { &said.stderr };
     ensure!(said.code == Some(0), "it ended with {:?}: {}", said.code, why.trim());

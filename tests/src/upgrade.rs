@@ -13,26 +13,12 @@ use sublet::devnet::{
 
 use crate::{
     command::{json, succeed, until},
-    debian::{self, Debian, NETWORK_FILE},
+    debian::{self, Debian, FOR_SYSTEMD, NETWORK_FILE, WITH_SYSTEMD},
     images,
     network::{Ended, Tale},
     story::{Story, complain},
 };
 
-const IMAGE: [&str; 1] = ["sublet-systemd:test"];
-/// What systemd, and the namespaces of machines, need in a container.
-const HOW: [&str; 10] = [
-    "--cap-add=SYS_ADMIN",
-    "--cap-add=NET_ADMIN",
-    "--security-opt=seccomp=unconfined",
-    "--security-opt=apparmor=unconfined",
-    "--security-opt=systempaths=unconfined",
-    "--cgroupns=host",
-    "--tmpfs=/run",
-    "--tmpfs=/tmp:exec",
-    "--volume=/sys/fs/cgroup:/sys/fs/cgroup:rw",
-    "--env=container=docker",
-];
 const SOON: Duration = Duration::from_secs(60);
 const BID: [&str; 9] =
     ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "30m", "--wait"];
@@ -78,8 +64,8 @@ impl Tale for Upgrade {
         deposit(&buyer, BUYER_FUNDS).await?;
         let _doors = debian::open(net, &buyer).await?;
         let images = format!("--volume={}:/images:ro", images()?.display());
-        let how = [HOW.as_slice(), &[images.as_str()]].concat();
-        let provider = Debian::start(&self.packages, net, &how, &IMAGE).await?;
+        let how = [FOR_SYSTEMD.as_slice(), &[images.as_str()]].concat();
+        let provider = Debian::start(&self.packages, net, &how, &WITH_SYSTEMD).await?;
         let done = async {
             self.story.step("a provider is installed as a service, and offers", sell(&provider)).await?;
             self.replace(&provider, &buyer).await

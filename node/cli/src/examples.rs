@@ -26,6 +26,17 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         ],
     ),
     (
+        &["provide"],
+        &[
+            ("sublet provide --network network.json", "sell what is spare, at the market's prices"),
+            (
+                "sublet provide --capacity-vcpus 4 --vcpu-price 0.5/h",
+                "again, with another capacity and price",
+            ),
+            ("sublet provide --service", "also after a reboot"),
+        ],
+    ),
+    (
         &["init"],
         &[
             ("sublet init --network network.json", "to rent"),

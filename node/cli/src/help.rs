@@ -89,10 +89,11 @@ pub(crate) const GROUPS: [Group; 5] = [
     Group {
         title: "Selling",
         common: &[
+            ("provide", "Sell this host's spare capacity"),
             ("offer", "List the market's offers, or post your own"),
-            ("provider", "Check or drain this host, or show a provider's record"),
         ],
         others: &[
+            ("provider", "Check or drain this host, or show a provider's record"),
             ("image", "Build and manage machine images"),
             ("points", "Show an account's reputation points"),
             ("id", "Show and resolve decentralized identifiers"),

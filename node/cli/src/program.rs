@@ -21,7 +21,7 @@ use crate::{
     examples, help, legacy,
     offline::{
         KEEPER_COMMAND, adopt_token_of, bill, chain, devnet, doctor, faucet, home, image, infra, init,
-        keep_machine, machines, network, node, notify, up,
+        keep_machine, machines, network, node, notify, provide, up,
     },
     output::Output,
     placement,
@@ -65,6 +65,11 @@ struct Typed {
 enum Command {
     /// Join a market: create the home, start a node and deposit tokens.
     Up(Box<up::Up>),
+    /// Sell this host's spare capacity, an Incus server's, or instances of AWS.
+    ///
+    /// Checks the host, detects what is spare, builds the images, creates the home and proposes prices from the market. After
+    /// one confirmation it deposits and sells. Run it again to continue, or to change what the flags name.
+    Provide(Box<provide::Provide>),
     /// Create a home with its configuration, wallet and node key.
     Init(Box<init::Init>),
     /// Back up the home, or restore it.
@@ -284,6 +289,7 @@ impl Command {
     async fn run(self, context: &Context, named: Option<&str>) -> anyhow::Result<()> {
         match self {
             Self::Up(command) => command.run(context).await,
+            Self::Provide(command) => Box::pin(command.run(context)).await,
             Self::Init(command) => command.run(context).await,
             Self::Home(command) => command.run(context).await,
             Self::Node(command) => Box::pin(command.run(context)).await,

@@ -108,6 +108,12 @@ pub(crate) fn running(home: &Home) -> Option<i32> {
     text.trim().parse().ok()
 }
 
+/// Whether node.toml has changed since the home's node last started.
+pub(super) fn is_outdated(home: &Home) -> bool {
+    let changed = |path: PathBuf| fs::metadata(path).and_then(|file| file.modified()).ok();
+    changed(home.config()) > changed(pid_file(home))
+}
+
 /// Starts the node of the home, if none runs, and waits until it answers. `typed` is the passphrase, if it was asked for.
 pub(crate) async fn start(
     context: &Context,
@@ -165,6 +171,22 @@ pub(super) async fn launch(
     let pid = i32::try_from(child.id())?;
     let started = until_up(context, pid, Some((&mut child, begin))).await?;
     Ok((started, Some(child)))
+}
+
+/// Waits until a supervisor has started the node and it answers. `log` is the command that says why it does not.
+pub(super) async fn until_started(context: &Context, log: &str) -> anyhow::Result<Background> {
+    let deadline = Instant::now() + START_LIMIT;
+    loop {
+        if let Some(pid) = running(&context.home) {
+            let up = until_up(context, pid, None).await;
+            let up = up.map_err(|_| anyhow::anyhow!("the service's node does not come up: see `{log}`"))?;
+            return Ok(Background { already: false, ..up });
+        }
+        if Instant::now() > deadline {
+            bail!("the service has started no node within {} s: see `{log}`", START_LIMIT.as_secs());
+        }
+        tokio::time::sleep(POLL).await;
+    }
 }
 
 /// Waits until the node answers. `started` is the child, and where its log begins.
@@ -233,16 +255,7 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
             .output
             .print(&json!({ "stopped": null }), |_| format!("no node is running on {home}"));
     };
-    if let Err(error) = os::terminate(pid) {
-        bail!("cannot stop the node, process {pid}: {error}; do it as the user who started it");
-    }
-    let deadline = Instant::now() + STOP_LIMIT;
-    while running(&context.home) == Some(pid) {
-        if Instant::now() > deadline {
-            bail!("the node, process {pid}, is still stopping; if it hangs, end it with `kill -9 {pid}`");
-        }
-        tokio::time::sleep(POLL).await;
-    }
+    end(&context.home, pid, os::terminate).await?;
     if context.hosts_workers().await {
         note(
             "validators reach a host's workers only through its node: if it has any, they are missed, which costs pay or stake",
@@ -251,6 +264,21 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
     context.output.print(&json!({ "stopped": pid }), |_| {
         "the node has stopped; leased machines keep running and are still billed".to_owned()
     })
+}
+
+/// Sends the node a signal on which it ends, and waits for that.
+pub(super) async fn end(home: &Home, pid: i32, signal: fn(i32) -> io::Result<()>) -> anyhow::Result<()> {
+    if let Err(error) = signal(pid) {
+        bail!("cannot stop the node, process {pid}: {error}; do it as the user who started it");
+    }
+    let deadline = Instant::now() + STOP_LIMIT;
+    while running(home) == Some(pid) {
+        if Instant::now() > deadline {
+            bail!("the node, process {pid}, is still stopping; if it hangs, end it with `kill -9 {pid}`");
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
 }
 
 /// Prints the last lines of the log, and what follows.

@@ -76,11 +76,16 @@ pub(crate) async fn before_offer(context: &Context) -> anyhow::Result<()> {
         }
         None => of_host(context, &Config::load(&context.home)?),
     };
+    note_faults(&found);
+    Ok(())
+}
+
+/// Says what is not well.
+pub(super) fn note_faults(found: &[Finding]) {
     for finding in found.iter().filter(|finding| finding.verdict != Verdict::Ok) {
         let remedy = finding.remedy.as_ref().map(|remedy| format!("; {remedy}"));
         note!("note: {}: {}{}", finding.part, finding.detail, remedy.unwrap_or_default());
     }
-    Ok(())
 }
 
 async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result<Vec<Finding>> {
@@ -190,7 +195,7 @@ async fn of_aws(sdk: &dyn Sdk, wallet: &WalletConfig, provider: Option<&Provider
     found
 }
 
-fn of_host(context: &Context, config: &Config) -> Vec<Finding> {
+pub(super) fn of_host(context: &Context, config: &Config) -> Vec<Finding> {
     let machines = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
     let storage = config.provider.as_ref().and_then(|provider| provider.storage.as_ref());
     let folders: Vec<PathBuf> = [context.home.path().to_path_buf()]

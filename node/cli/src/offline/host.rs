@@ -23,7 +23,20 @@ pub(super) fn provider(context: &Context) -> anyhow::Result<(ProviderConfig, Own
 
 pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
     let (provider, owner) = provider(context)?;
-    let adapter = backend::open(&provider, owner, context.sdk)?;
+    let (found, warnings) = require_ready(context, &provider, owner).await?;
+    context.output.print(&json!({ "ready": true, "found": found, "warnings": warnings }), |_| {
+        let found = found.iter().map(|what| format!("ok  {what}\n"));
+        found.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect::<String>()
+    })
+}
+
+/// What a backend has, and the warnings. If it cannot run machines, this lists all findings and fails.
+pub(super) async fn require_ready(
+    context: &Context,
+    provider: &ProviderConfig,
+    owner: Owner,
+) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+    let adapter = backend::open(provider, owner, context.sdk)?;
     let (findings, warnings) = match &provider.hypervisor {
         #[cfg(not(target_os = "linux"))]
         Some(_) => return Err(sublet_adapter_hypervisor::needs_linux().into()),
@@ -41,11 +54,7 @@ pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
     };
     let faults: Vec<&Finding> = findings.iter().filter(|finding| finding.fault.is_some()).collect();
     if faults.is_empty() {
-        let all: Vec<&str> = findings.iter().map(|finding| finding.what.as_str()).collect();
-        return context.output.print(&json!({ "ready": true, "found": all, "warnings": warnings }), |_| {
-            let found = all.iter().map(|what| format!("ok  {what}\n"));
-            found.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect::<String>()
-        });
+        return Ok((findings.iter().map(|finding| finding.what.clone()).collect(), warnings));
     }
     for finding in &findings {
         match &finding.fault {

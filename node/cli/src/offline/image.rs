@@ -150,7 +150,7 @@ fn print_measurement(context: &Context, dir: &Path, image: &Path, vcpus: u32) ->
 
 /// The folder of the images, and `qemu-img`. A home is not needed, but one that is there has to be right.
 fn places(dir: Option<PathBuf>, context: &Context) -> anyhow::Result<(PathBuf, PathBuf)> {
-    let config = if context.home.config().exists() { Some(Config::load(&context.home)?) } else { None };
+    let config = if context.home.has_node() { Some(Config::load(&context.home)?) } else { None };
     let hypervisor = config.and_then(|config| config.provider).and_then(|provider| provider.hypervisor);
     let (configured, qemu_img) = hypervisor.map_or((None, "qemu-img".into()), |host| {
         (Some(host.images_dir.clone()), host.qemu_img_binary.clone())

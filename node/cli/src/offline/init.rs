@@ -1,11 +1,11 @@
 //! `sublet init`
 
-mod aws;
+pub(super) mod aws;
 
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::B256;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde_json::json;
 use sublet_adapter::Owner;
 use sublet_adapter_hypervisor::{Network, namespaces_fault};
@@ -24,6 +24,7 @@ use crate::{
 
 /// Create a home: configuration, wallet, node key.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("sells_aws").arg("aws").requires("provider")))]
 pub(crate) struct Init {
     #[command(flatten)]
     explicit: Explicit,
@@ -74,7 +75,7 @@ pub(crate) struct Init {
 }
 
 /// What machines are to reach: the internet, where this host can keep them from everything else.
-async fn network() -> Network {
+pub(super) async fn network() -> Network {
     let Some(why) = namespaces_fault(Path::new("/proc/self/exe")).await else { return Network::Internet };
     note!(
         "note: machines get no network, as this host cannot isolate them: {why}. Once it can, set network = \"internet\" in \

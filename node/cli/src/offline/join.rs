@@ -1,4 +1,4 @@
-//! Which market a new home joins, and with which wallet: the flags that `init`, `up` and `network create` share.
+//! Which market a new home joins, and with which wallet: the flags that `init`, `up`, `provide` and `network create` share.
 
 use std::{
     net::{Ipv4Addr, TcpListener},
@@ -9,8 +9,9 @@ use alloy_primitives::Address;
 use clap::Args;
 use libp2p::PeerId;
 use sublet_aws_settings::{KmsAccess, Sdk};
+use sublet_base::home::Home;
 use sublet_chain::Deployment;
-use sublet_daemon::config::DEFAULT_LISTEN;
+use sublet_daemon::config::{Config, DEFAULT_LISTEN};
 use sublet_keys::{
     self as keys, KeyError, NewWallet, Stored,
     passphrase::{self, Passphrase},
@@ -23,7 +24,7 @@ use super::{
     setup::{Setup, init},
     unlock::{self, PassphraseArgs},
 };
-use crate::{context::Context, output::note, values};
+use crate::{context::Context, errors::refuse, output::note, values};
 
 /// The port of nodes that are not told another one, and how many after it are tried when it is taken.
 const PORT: u16 = 4001;
@@ -59,6 +60,23 @@ impl MarketArgs {
     /// Whether they say which market it is.
     pub(crate) fn names_one(&self) -> bool {
         self.network.is_some() || self.deployment.is_some()
+    }
+
+    /// Refuses another market than that of a home.
+    pub(crate) async fn require_own(&self, home: &Home) -> anyhow::Result<()> {
+        if !self.names_one() {
+            return Ok(());
+        }
+        let asked = self.setup().await?.deployment;
+        let own = Deployment::read(&Config::load(home)?.chain.deployment)?;
+        if asked.as_ref() == Some(&own) {
+            return Ok(());
+        }
+        let home = home.path().display();
+        if asked.is_some_and(|asked| asked.is_same_market(&own)) {
+            refuse!("{home} has other contracts of this market: see `sublet network update`");
+        }
+        refuse!("{home} is on another market: choose a new directory with --home")
     }
 
     /// Chain, contracts and first peers: those of the network file, unless others are given.
@@ -149,6 +167,15 @@ struct KmsArgs {
 impl WalletArgs {
     /// The wallet that was asked for. The terminal is asked only when nothing else says.
     pub(crate) async fn wallet(&self, sdk: &dyn Sdk) -> anyhow::Result<NewWallet> {
+        self.new_wallet(sdk, true).await
+    }
+
+    /// The same for a node that must start with nobody there: a new key gets a passphrase only if one is given.
+    pub(crate) async fn unattended_wallet(&self, sdk: &dyn Sdk) -> anyhow::Result<NewWallet> {
+        self.new_wallet(sdk, false).await
+    }
+
+    async fn new_wallet(&self, sdk: &dyn Sdk, offers_passphrase: bool) -> anyhow::Result<NewWallet> {
         if let Some(key) = self.kms.kms_key.clone() {
             let (region, endpoint_url) = (self.kms.kms_region.clone(), self.kms.kms_endpoint_url.clone());
             let access = KmsAccess { region, endpoint_url, ..KmsAccess::default() };
@@ -162,7 +189,7 @@ impl WalletArgs {
         }
         let key = self.wallet_key.as_deref().map(read_wallet_key).transpose()?;
         let passphrase = match given {
-            None if can_ask => {
+            None if can_ask && offers_passphrase => {
                 passphrase::ask_new("Passphrase for the wallet's key (empty: keep it in a plain file): ")?
             }
             given => given,

@@ -33,10 +33,14 @@ mod network_update;
 pub(crate) mod node;
 mod node_rpc;
 pub(crate) mod notify;
+pub(crate) mod provide;
 mod public_faucet;
 mod reader;
 pub(crate) mod rented;
+mod restart;
 mod sender;
+#[cfg(target_os = "linux")]
+mod service;
 pub mod setup;
 pub(crate) mod stored_leases;
 pub(crate) mod unlock;

@@ -10,9 +10,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     background::{self, NodeArgs},
+    restart,
     unlock::PassphraseArgs,
 };
-use crate::{context::Context, signals::Signals, table::Facts};
+use crate::{context::Context, errors::Exited, signals::Signals, table::Facts};
 
 /// Run the node, or show its state.
 #[derive(Debug, Subcommand)]
@@ -51,6 +52,16 @@ pub(crate) enum Node {
     ///
     /// Leased machines keep running.
     Stop,
+    /// Restart the node, so that it reads node.toml again or runs a new version.
+    ///
+    /// Leased machines keep running. A node in the background keeps its flags, and systemd starts a service's node again.
+    /// If none runs, one is started in the background. A node is not stopped if node.toml has an error.
+    Restart {
+        #[command(flatten)]
+        node: NodeArgs,
+        #[command(flatten)]
+        passphrase: PassphraseArgs,
+    },
     /// Show the log of a node that runs in the background.
     Logs {
         /// Follow the log until Ctrl-C.
@@ -84,6 +95,7 @@ impl Node {
                 context.output.print(&started, |started| started.describe(context))
             }
             Self::Stop => background::stop(context).await,
+            Self::Restart { node, passphrase } => restart::run(context, &node, &passphrase).await,
             Self::Logs { follow, lines } => background::logs(context, lines, follow).await,
             Self::Status => context.output.print(&context.client()?.status().await?, text),
             Self::Reach => crate::commands::reach::run(context).await,
@@ -115,9 +127,10 @@ async fn run(
     if detached {
         tokio::spawn(background::detached(context.home.clone()));
     }
+    let stop = CancellationToken::new();
+    let restarts = restart::listen(&stop)?;
     // Until the end of the process: by it `node stop` finds the node.
     let _claimed = background::claim(&context.home)?;
-    let stop = CancellationToken::new();
     let mut signals = Signals::new()?;
     let signalled = stop.clone();
     tokio::spawn(async move {
@@ -143,7 +156,7 @@ async fn run(
         }
     })
     .await?;
-    Ok(())
+    if restarts.is_cancelled() { Err(Exited(restart::EXIT_CODE).into()) } else { Ok(()) }
 }
 
 fn text(status: &Status) -> Facts {

@@ -218,13 +218,7 @@ fn wallet_toml(setup: &Setup) -> Result<String, SetupError> {
 
 fn provider_toml(provider: &ProviderSetup, trial_boot: bool) -> Result<String, SetupError> {
     let untried = if trial_boot { "" } else { "# Images are sold untried.\ntrial_boot = false\n" };
-    let backend = match &provider.backend {
-        Backend::Hypervisor { images_dir, capacity, overcommit, accel, network } => {
-            hypervisor_toml(images_dir, capacity, *overcommit, accel, *network)
-        }
-        Backend::Aws(aws) => section("aws", aws)?,
-        Backend::Incus(incus) => section("incus", incus)?,
-    };
+    let backend = backend_toml(&provider.backend)?;
     Ok(format!(
         "\n\
          [provider]\n\
@@ -235,6 +229,17 @@ fn provider_toml(provider: &ProviderSetup, trial_boot: bool) -> Result<String, S
          {backend}",
         quote(&provider.claim_every),
     ))
+}
+
+/// A backend's section of node.toml.
+pub(super) fn backend_toml(backend: &Backend) -> Result<String, SetupError> {
+    match backend {
+        Backend::Hypervisor { images_dir, capacity, overcommit, accel, network } => {
+            Ok(hypervisor_toml(images_dir, capacity, *overcommit, accel, *network))
+        }
+        Backend::Aws(aws) => section("aws", aws),
+        Backend::Incus(incus) => section("incus", incus),
+    }
 }
 
 /// A backend's settings as they are, under `[provider.NAME]`.
@@ -278,7 +283,7 @@ fn hypervisor_toml(
 }
 
 /// A relative path is meant from where the command runs, not from the home.
-fn absolute(path: &Path) -> PathBuf {
+pub(super) fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
 }
 

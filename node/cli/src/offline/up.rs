@@ -10,7 +10,7 @@ use sublet_api::{
     types::{Amount, MoveTokens, Status, Wallet},
 };
 use sublet_base::home::write_atomic;
-use sublet_chain::{ChainError, Deployment};
+use sublet_chain::ChainError;
 use sublet_daemon::config::Config;
 use sublet_keys::NewWallet;
 
@@ -58,7 +58,7 @@ pub(crate) struct Up {
 impl Up {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let code = self.voucher.as_deref().map(VoucherCode::decode).transpose()?;
-        let typed = if context.home.config().exists() {
+        let typed = if context.home.has_node() {
             self.require_same_market(context, code.as_ref()).await?;
             None
         } else {
@@ -132,19 +132,7 @@ impl Up {
             let home = context.home.path().display();
             refuse!("{home} spends another account: a voucher needs a home of its own, chosen with --home");
         }
-        if !self.market.names_one() {
-            return Ok(());
-        }
-        let asked = self.market.setup().await?.deployment;
-        let own = Deployment::read(&config.chain.deployment)?;
-        if asked.as_ref() == Some(&own) {
-            return Ok(());
-        }
-        let home = context.home.path().display();
-        if asked.is_some_and(|asked| asked.is_same_market(&own)) {
-            refuse!("{home} has other contracts of this market: see `sublet network update`");
-        }
-        refuse!("{home} is on another market: choose a new directory with --home")
+        self.market.require_own(&context.home).await
     }
 
     /// Sees to it that there is gas money, and that the Market holds what was asked for, or as much of it as the wallet has.
@@ -165,32 +153,49 @@ impl Up {
             }
             return Ok(wallet);
         }
-        if wallet.gas_wei.0 == 0 || wallet.wallet.0 < missing(&wallet) {
-            match faucet::fill(context, missing(&wallet).max(faucet::TOKENS)).await {
-                Ok(_) => wallet = client.wallet().await?.base,
-                Err(error) if matches!(error.downcast_ref(), Some(ChainError::NotADevnet { .. })) => {}
-                Err(error) => return Err(error),
-            }
+        if use_faucet(context, &wallet, missing(&wallet)).await? {
+            wallet = client.wallet().await?.base;
         }
         if wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
             refuse!("{}", how_to_pay_in(context, &wallet));
         }
         let amount = missing(&wallet).min(wallet.wallet.0);
         if amount > 0 {
-            note!("depositing {} into the Market…", Amount(amount).about());
-            let body = MoveTokens { amount: Amount(amount) };
-            note_relay_fee(&client.deposit(&body).await?);
+            deposit(client, Amount(amount)).await?;
             wallet = client.wallet().await?.base;
         }
         Ok(wallet)
     }
 }
 
+/// On a development chain, fills a wallet that has no gas or fewer tokens than are `needed`. Returns whether it has.
+pub(super) async fn use_faucet(context: &Context, wallet: &Wallet, needed: u128) -> anyhow::Result<bool> {
+    if wallet.gas_wei.0 > 0 && wallet.wallet.0 >= needed {
+        return Ok(false);
+    }
+    match faucet::fill(context, needed.max(faucet::TOKENS)).await {
+        Ok(_) => Ok(true),
+        Err(error) if matches!(error.downcast_ref(), Some(ChainError::NotADevnet { .. })) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Result<()> {
+    note!("depositing {} into the Market…", amount.about());
+    note_relay_fee(&client.deposit(&MoveTokens { amount }).await?);
+    Ok(())
+}
+
+/// ` (URL gives some)`, if the network file names a faucet.
+pub(super) fn faucet_hint(context: &Context) -> String {
+    let page = NetworkFile::joined(&context.home).and_then(|network| network.faucet);
+    page.map(|page| format!(" ({page} gives some)")).unwrap_or_default()
+}
+
 /// What a newcomer on a chain without a faucet of ours has to do.
 fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
     let symbol = sublet_market::Token::adopted();
-    let page = NetworkFile::joined(&context.home).and_then(|network| network.faucet);
-    let page = page.map(|page| format!(" ({page} gives some)")).unwrap_or_default();
+    let page = faucet_hint(context);
     format!(
         "the node runs, and its wallet is empty: send {symbol} to {}{page}, then run `{}`. Unless a peer relays, it also needs \
          some of the chain's native currency, for gas",
@@ -200,7 +205,7 @@ fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
 }
 
 /// Waits a moment for what is on offer.
-async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
+pub(super) async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
     let deadline = Instant::now() + HEAR_OFFERS;
     loop {
         let status = client.status().await?;

@@ -18,7 +18,9 @@ mod trust;
 use std::process::ExitCode;
 
 use clap::Parser;
-use sublet_tests::{debian::Packages, first_hour::FirstHour, network::conclude, upgrade::Upgrade};
+use sublet_tests::{
+    debian::Packages, first_hour::FirstHour, first_sale::FirstSale, network::conclude, upgrade::Upgrade,
+};
 
 /// Runs on whole networks of real nodes. Each writes a report and leaves nothing else behind.
 #[derive(Debug, Parser)]
@@ -39,6 +41,8 @@ enum Suite {
     Federation(federation::Arguments),
     /// A newcomer on a bare Debian rents a machine.
     FirstHour(Packages),
+    /// A provider on a bare Debian sells a machine after one command.
+    FirstSale(Packages),
     /// Hosts run an application that is specified on chain.
     Infra,
     /// A peer that is not ours trades with a real node.
@@ -66,6 +70,7 @@ async fn main() -> ExitCode {
         Suite::Experiments(arguments) => conclude("experiments", &experiments::run(arguments).await),
         Suite::Federation(arguments) => arguments.run().await,
         Suite::FirstHour(packages) => packages.test("first-hour", FirstHour::new).await,
+        Suite::FirstSale(packages) => packages.test("first-sale", FirstSale::new).await,
         Suite::Infra => infra::run().await,
         Suite::Interop => interop::run().await,
         Suite::Reach(arguments) => arguments.run().await,

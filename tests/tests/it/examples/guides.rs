@@ -8,12 +8,12 @@ use sublet_moto::{Ec2, IMAGE_ID, Moto, MotoOptions};
 use super::{markdown::Action, run_in, session::Session};
 use crate::cloud::boot::{ADDRESSES, SSH_PORT, boot};
 
-/// Each guide's offer has one image, which is tried before anything is sold.
-fn follow(mut session: Session, page: &str) {
+/// A guide's offer has so many `images`, which are tried before anything is sold.
+fn follow(mut session: Session, page: &str, images: usize) {
     run_in(&mut session, page);
     let log = fs::read_to_string(session.home_of("provider").join("node.log")).unwrap();
     let (before, _) = log.split_once("accepted a bid").unwrap();
-    assert_eq!(before.matches("the trial boot has passed").count(), 1, "{log}");
+    assert_eq!(before.matches("the trial boot has passed").count(), images, "{log}");
     session.run(&Action::Type { home: Some("provider".into()), command: "test $UID != 0".into() }).unwrap();
     session.finish();
 }
@@ -39,7 +39,7 @@ mod cluster_suite {
 
     #[test]
     fn incus_guide_leads_to_a_lease() {
-        follow(Session::of_ordinary_user(), "docs/providing/incus.md");
+        follow(Session::of_ordinary_user(), "docs/providing/incus.md", 1);
     }
 }
 
@@ -48,7 +48,10 @@ mod long_suite {
 
     #[test]
     fn qemu_guide_leads_to_a_lease() {
-        follow(Session::of_ordinary_user(), "docs/providing/linux-host.md");
+        let mut session = Session::of_ordinary_user();
+        // The user cannot write to the tests' images, and a third one would show nothing more.
+        session.define("provide", "provide --images images --image tiny --image debian-12");
+        follow(session, "docs/providing/linux-host.md", 2);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -71,6 +74,6 @@ mod long_suite {
         fs::write(session.work().join("stand-in.sed"), edits).unwrap();
         let instances = tempfile::tempdir().unwrap();
         let _booting = boot(moto.ec2(), instances.path().into());
-        follow(session, "docs/providing/aws.md");
+        follow(session, "docs/providing/aws.md", 1);
     }
 }

@@ -1,4 +1,4 @@
-//! `sublet init --provider --aws`: the flags from which `[provider.aws]` is written.
+//! `sublet init --provider --aws` and `sublet provide --aws`: the flags from which `[provider.aws]` is written.
 
 use anyhow::Context as _;
 use clap::Args;
@@ -7,9 +7,9 @@ use sublet_market::{amount::parse_amount, limits::SSH_PORT};
 
 /// An AWS account as the provider's backend.
 #[derive(Debug, Args)]
-pub(super) struct AwsArgs {
+pub(crate) struct AwsArgs {
     /// Sell EC2 instances from an AWS account instead; requires --aws-region and --aws-ami.
-    #[arg(long, requires_all = ["provider", "aws_region", "aws_ami"], help_heading = "AWS")]
+    #[arg(long, requires_all = ["aws_region", "aws_ami"], help_heading = "AWS")]
     #[arg(conflicts_with_all = ["images", "accel", "capacity_vcpus", "capacity_memory", "capacity_disk", "overcommit"])]
     aws: bool,
     /// Region of the instances, for example eu-north-1.
@@ -48,8 +48,26 @@ pub(super) struct AwsArgs {
 }
 
 impl AwsArgs {
+    pub(crate) fn is_given(&self) -> bool {
+        self.aws
+    }
+
+    /// Each flag, and the key that it sets below `[provider.aws]`.
+    pub(crate) fn keys(&self) -> [(&'static str, Vec<&str>); 8] {
+        [
+            ("aws_ami", vec!["images", &self.aws_image, "ami"]),
+            ("aws_user", vec!["images", &self.aws_image, "user"]),
+            ("aws_subnet", vec!["subnet_id"]),
+            ("aws_stop_role", vec!["stop_role_arn"]),
+            ("aws_max_instances", vec!["max_instances"]),
+            ("aws_dollar", vec!["selling", "dollar"]),
+            ("aws_price", vec!["selling", "price"]),
+            ("aws_dollars_a_day", vec!["selling", "dollars_a_day"]),
+        ]
+    }
+
     /// The section, or `None` without `--aws`. The market's token must have been adopted.
-    pub(super) fn settings(&self) -> anyhow::Result<Option<AwsConfig>> {
+    pub(crate) fn settings(&self) -> anyhow::Result<Option<AwsConfig>> {
         let (true, Some(region), Some(ami)) = (self.aws, &self.aws_region, &self.aws_ami) else {
             return Ok(None);
         };
