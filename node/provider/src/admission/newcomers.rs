@@ -169,7 +169,7 @@ impl Newcomers {
 
 /// The time for which a lease has run. One that either side has broken off speaks for nobody.
 fn paid_seconds(lease: &ChainLease, now: u64) -> u64 {
-    let until = match lease.end {
+    let until = match &lease.end {
         None => now,
         Some(end) if matches!(end.reason, EndReason::Closed | EndReason::Finished) => end.at,
         Some(_) => return 0,
