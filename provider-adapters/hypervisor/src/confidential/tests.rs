@@ -61,7 +61,12 @@ fn host(mode: Confidential) -> (tempfile::TempDir, Hypervisor) {
     write_image(dir.path(), "tiny");
     write_confidential(dir.path(), "secret");
     let config = HypervisorConfig::new(dir.path().join("state"), dir.path().into(), UNIT);
-    let host = Hypervisor::from_section(HypervisorSection { config, confidential: mode }, OWNER, 0).unwrap();
+    let host = Hypervisor::from_section(
+        HypervisorSection { config, confidential: mode, tap: Default::default() },
+        OWNER,
+        0,
+    )
+    .unwrap();
     (dir, host)
 }
 
