@@ -339,10 +339,8 @@ fn info_of(
         (Some(purchase), _) => purchase.console.clone(),
         (None, promise) => promise.as_ref().map(|p| p.console.clone()).unwrap_or_default(),
     };
-    let stopped = match (purchase, promise) {
-        (Some(purchase), _) => purchase.stopped,
-        (None, promise) => promise.as_ref().is_some_and(|promise| promise.power == Power::Stop),
-    };
+    let stopped = purchase.as_ref().is_some_and(|purchase| purchase.stopped)
+        || promise.as_ref().is_some_and(|promise| promise.power == Power::Stop);
     let labels = purchase.as_ref().map(|p| p.policy.labels.clone()).unwrap_or_default();
     let offer = purchase.as_ref().and_then(|p| p.offer.as_ref()).or(promise.as_ref().map(|p| &p.offer));
     let region = offer.and_then(|offer| regions_of(&offer.order.traits).next()).map(ToOwned::to_owned);
