@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use sublet_buyer::{BidCosts, NewBid, hooks::Managed, rebid::like, require_terms, successor::fits};
+use sublet_buyer::{BidCosts, NewBid, hooks::Managed, rebid::like, require_terms, successor::{fits, unit_to_ask}};
 use sublet_core::EngineError;
 use sublet_market::{
     Explanation, Traits,
@@ -106,13 +106,7 @@ impl Migrations {
         new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
         new.live_move = to.live;
         let exact_unit = purchase.sold_unit().filter(|_| to.live == Some(true));
-        // A rate card sells what the bid asks for.
-        new.terms.unit = new.terms.unit.at_least(&sublet_market::Resources {
-            gpus: 0,
-            disk_iops: 0,
-            net_mbps: 0,
-            ..exact_unit.unwrap_or_default()
-        });
+        new.terms.unit = unit_to_ask(new.terms.unit, exact_unit);
         let same_as = purchase.offer.map(|offer| offer.order).filter(|_| to.live == Some(true));
         let source = Source {
             exact_unit,
@@ -120,14 +114,22 @@ impl Migrations {
             needs_ingress: to.keeps_ports,
             ..self.tracker().source_of(id, &mut new).await?
         };
+        if to.now {
+            self.require_destination(&new, &source).await?;
+        }
+        Ok((NewBid { source: Some(source), ..new }, turn))
+    }
+
+    /// Waits a moment for an offer that can take the machine.
+    async fn require_destination(&self, new: &NewBid, source: &Source) -> Result<(), EngineError> {
         let deadline = tokio::time::Instant::now() + HEAR_OFFERS;
-        while let Some(why) = self.why_no_destination(&new, &source)?.filter(|_| to.now) {
+        while let Some(why) = self.why_no_destination(new, source)? {
             if tokio::time::Instant::now() >= deadline {
                 return Err(MigrationError::NoDestination { why }.into());
             }
             tokio::time::sleep(POLL).await;
         }
-        Ok((NewBid { source: Some(source), ..new }, turn))
+        Ok(())
     }
 
     /// Why no offer in the book can take a machine, if none can.
