@@ -85,7 +85,7 @@ sim-long: ## An hour of random markets in the simulator, optimised
 	@cp --remove-destination $(BIN)/sublet-sim $(BIN)/sim-long && scripts/sim $(BIN)/sim-long $(or $(WITH),--time 3600)
 
 # The benchmarks with real nodes. The others run in an optimised build.
-WITH_NODES := $(filter infra sizes archive start run jobs ingress guest,$(ONLY))
+WITH_NODES := $(filter infra sizes archive start run jobs ingress guest network,$(ONLY))
 # The HTTP library is generic, so it is compiled as a part of the daemon.
 OPTIMISED_INGRESS := $(BUILD) --bin sublet --config profile.dev.package.sublet-daemon.opt-level=2
 

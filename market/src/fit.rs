@@ -8,20 +8,21 @@ use alloy_primitives::{Address, B256};
 use crate::{
     limits::{MAX_RAISED_BOND_SECONDS, MAX_SETTLE_AHEAD_SECONDS},
     orders::{Accept, Bid, Offer, Order, Spec, StructureError},
+    rate_card::RateCard,
     resources::Resources,
     rule::{MatchContext, Rule},
 };
 
 /// The first rule, in their order, that keeps the offer from fitting the bid; `None` if it fits.
 pub fn first_miss(offer: &Offer, bid: &Bid, spec: &Spec, context: &MatchContext<'_>) -> Option<Rule> {
-    let terms = Terms::of(offer);
+    let terms = Terms::for_spec(offer, spec);
     let pair = Pair::of(offer, &terms, bid, spec, context);
     Rule::ALL.into_iter().find(|rule| !pair.holds(*rule))
 }
 
 /// All rules that keep the offer from fitting the bid, in their order; empty if it fits.
 pub fn misses(offer: &Offer, bid: &Bid, spec: &Spec, context: &MatchContext<'_>) -> Vec<Rule> {
-    let terms = Terms::of(offer);
+    let terms = Terms::for_spec(offer, spec);
     let pair = Pair::of(offer, &terms, bid, spec, context);
     Rule::ALL.into_iter().filter(|rule| !pair.holds(*rule)).collect()
 }
@@ -51,6 +52,25 @@ impl Terms {
             price: offer.price_per_second,
             valid_until: offer.valid_until,
         }
+    }
+
+    fn for_spec(offer: &Offer, spec: &Spec) -> Self {
+        Self::of(offer).sized(RateCard::of(&offer.traits).as_ref(), &spec.unit)
+    }
+
+    /// The numbers for a bid that wants units of at least `wanted`.
+    #[inline]
+    pub(crate) fn sized(self, card: Option<&RateCard>, wanted: &Resources) -> Self {
+        let grown = card.and_then(|card| card.enlarge(&self.unit, self.units, self.price, wanted));
+        grown.map_or(self, |(unit, units, price)| Self { unit, units, price, ..self })
+    }
+
+    /// The numbers of the largest size that a card sells.
+    pub(crate) fn largest(self, card: Option<&RateCard>) -> Self {
+        let Some(card) = card else { return self };
+        let unit = self.unit.at_least(&card.largest);
+        let price = card.sized(&self.unit, self.price, &unit).map_or(u64::MAX, |(_, price)| price);
+        Self { unit, price, ..self }
     }
 
     /// Tokens that the bond of that many units locks, in base units.
@@ -144,18 +164,19 @@ impl<F: Fn() -> bool> Pair<'_, F> {
 
 /// One failed rule in words, with the numbers of both sides and what to do about it.
 pub fn describe(rule: Rule, offer: &Offer, bid: &Bid, spec: &Spec, context: &MatchContext<'_>) -> String {
+    let sized = Terms::for_spec(offer, spec);
     let fact = match rule {
         Rule::Resources => lacking(offer, spec),
         Rule::Traits => {
             let missing: Vec<&str> = spec.traits.iter().filter(|text| !offer.traits.contains(text)).collect();
             format!("the offer lacks {}", missing.join(" "))
         }
-        Rule::Units => format!("{} units are left of {} wanted", offer.units, spec.units),
+        Rule::Units => format!("{} units are left of {} wanted", sized.units, spec.units),
         Rule::Price => {
             format!("it costs {}, the bid pays {} at most", rate_text(offer, spec), rate(bid.max_rate))
         }
         Rule::Bond => {
-            let most = Terms::of(offer).largest_bond(spec.units);
+            let most = sized.largest_bond(spec.units);
             format!("its provider locks {} at most, the bid wants {}", amount(most), amount(bid.min_bond))
         }
         Rule::Duration => format!(
@@ -182,7 +203,7 @@ pub fn describe(rule: Rule, offer: &Offer, bid: &Bid, spec: &Spec, context: &Mat
             format!("the bid names the arbiter {}, to which no trait that it wants agrees", bid.arbiter)
         }
         Rule::ProviderFunded => {
-            let bond = offer.bond(spec.units).max(bid.min_bond);
+            let bond = sized.bond(spec.units).max(bid.min_bond);
             funds("provider", context.provider.free, bond.max(context.floor))
         }
         Rule::BuyerFunded => funds("buyer", context.buyer.free, bid.budget().max(context.floor)),
@@ -191,7 +212,8 @@ pub fn describe(rule: Rule, offer: &Offer, bid: &Bid, spec: &Spec, context: &Mat
 }
 
 fn lacking(offer: &Offer, spec: &Spec) -> String {
-    let pairs = offer.unit.fields().into_iter().zip(spec.unit.fields());
+    let largest = Terms::of(offer).largest(RateCard::of(&offer.traits).as_ref()).unit;
+    let pairs = largest.fields().into_iter().zip(spec.unit.fields());
     let short = pairs.filter(|((_, have), (_, need))| have < need);
     let texts: Vec<String> =
         short.map(|((name, have), (_, need))| format!("{name} {have} of {need}")).collect();
@@ -199,7 +221,7 @@ fn lacking(offer: &Offer, spec: &Spec) -> String {
 }
 
 fn rate_text(offer: &Offer, spec: &Spec) -> String {
-    offer.rate(spec.units).map_or_else(|| "more than can be counted".to_owned(), rate)
+    offer.rate_for(spec).map_or_else(|| "more than can be counted".to_owned(), rate)
 }
 
 fn rate(rate: u64) -> String {
@@ -299,7 +321,7 @@ pub fn check_accept(
 }
 
 fn check_terms(bid: &Bid, spec: &Spec, offer: &Offer, accept: &Accept) -> Result<(), AcceptError> {
-    let limit = offer.rate(spec.units).unwrap_or(u64::MAX).min(bid.max_rate);
+    let limit = offer.rate_for(spec).unwrap_or(u64::MAX).min(bid.max_rate);
     if accept.rate > limit {
         return Err(AcceptError::Rate { rate: accept.rate, limit });
     }

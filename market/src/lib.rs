@@ -68,6 +68,7 @@ pub mod settle;
 pub mod shard;
 pub mod signature;
 pub mod sla;
+pub mod speed;
 pub mod sponsor;
 pub mod stop;
 pub mod storage;

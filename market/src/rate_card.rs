@@ -23,6 +23,7 @@ use crate::{
     orders::{Offer, Spec},
     resources::Resources,
     terms::OfferTerms,
+    text_number,
     traits::Traits,
 };
 
@@ -37,13 +38,17 @@ const MIB_PER_GIB: u128 = 1_024;
 
 /// The prices of resources, in base units a second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Rates {
     /// Of one vCPU.
+    #[serde(with = "text_number")]
     pub vcpu: u64,
     /// Of one GiB of memory.
+    #[serde(with = "text_number")]
     pub memory_gib: u64,
     /// Of one GiB of disk.
+    #[serde(with = "text_number")]
     pub disk_gib: u64,
 }
 
@@ -57,7 +62,7 @@ impl Rates {
     /// The rates that these traits state.
     #[must_use]
     pub fn of(traits: &Traits) -> Option<Self> {
-        let [vcpu, memory_gib, disk_gib] = three(traits.value(RATES)?)?;
+        let [vcpu, memory_gib, disk_gib] = three::<u64>(traits.value(RATES)?)?;
         (vcpu.max(memory_gib).max(disk_gib) <= MAX_RATE).then_some(Self { vcpu, memory_gib, disk_gib })
     }
 
@@ -126,13 +131,6 @@ impl RateCard {
         [self.rates.to_trait(), up_to_trait(&self.largest)]
     }
 
-    /// `traits` with this card in place of the one that they have.
-    #[must_use]
-    pub fn stated_in(&self, traits: &Traits) -> Traits {
-        let others = traits.iter().filter(|one| !is_card_trait(one)).map(ToOwned::to_owned);
-        Traits::new(others.chain(self.to_traits())).unwrap_or_else(|_| traits.clone())
-    }
-
     /// The unit that has at least `wanted`, and its price, for an offer of `unit` at `price`. `None` if the card has no such size.
     #[must_use]
     pub fn sized(&self, unit: &Resources, price: u64, wanted: &Resources) -> Option<(Resources, u64)> {
@@ -144,9 +142,20 @@ impl RateCard {
         Some((sized, price.checked_add(added)?))
     }
 
-    /// How many of a unit that [`Self::sized`] has enlarged make one machine within the limit.
-    pub(crate) fn units_of(&self, sized: &Resources) -> u32 {
-        self.largest.at_least(sized).units_of(&Self::new(self.rates, *sized).largest)
+    /// An offer's unit, units and price for a bid that wants more than the unit. All units together stay within the largest size.
+    pub(crate) fn enlarge(
+        &self,
+        unit: &Resources,
+        units: u32,
+        price: u64,
+        wanted: &Resources,
+    ) -> Option<(Resources, u32, u64)> {
+        if unit.covers(wanted) {
+            return None;
+        }
+        let (sized, price) = self.sized(unit, price, wanted)?;
+        let fitting = unit.at_least(&self.largest).units_of(&Self::new(self.rates, sized).largest);
+        Some((sized, units.min(fitting), price))
     }
 }
 
@@ -179,11 +188,17 @@ impl OfferTerms {
     /// These terms for a buyer that wants units of at least `wanted`. They are the same unless a rate card enlarges the unit.
     #[must_use]
     pub fn sized(&self, wanted: &Resources) -> Self {
-        let grown = RateCard::of(&self.traits).filter(|_| !self.unit.covers(wanted)).and_then(|card| {
-            let (unit, price_per_second) = card.sized(&self.unit, self.price_per_second, wanted)?;
-            Some(Self { unit, units: self.units.min(card.units_of(&unit)), price_per_second, ..self.clone() })
-        });
-        grown.unwrap_or_else(|| self.clone())
+        let card = RateCard::of(&self.traits);
+        match card.and_then(|card| card.enlarge(&self.unit, self.units, self.price_per_second, wanted)) {
+            Some((unit, units, price_per_second)) => Self { unit, units, price_per_second, ..self.clone() },
+            None => self.clone(),
+        }
+    }
+
+    /// The largest machine that these terms sell as one unit.
+    #[must_use]
+    pub fn largest_unit(&self) -> Resources {
+        RateCard::of(&self.traits).map_or(self.unit, |card| self.unit.at_least(&card.largest))
     }
 }
 
@@ -215,10 +230,11 @@ mod tests {
 
     #[test]
     fn a_card_is_read_as_it_is_stated() {
-        let traits = card().stated_in(&Traits::new(["rates=1:1:1", "region=eu"]).unwrap());
-        assert_eq!(traits.to_string(), "rates=100:20:1 region=eu up-to=8:16384:200");
+        let traits = Traits::new(card().to_traits()).unwrap();
+        assert_eq!(traits.to_string(), "rates=100:20:1 up-to=8:16384:200");
         assert_eq!(RateCard::of(&traits), Some(card()));
-        let dearest = RateCard::new(Rates::new(MAX_RATE, MAX_RATE, MAX_RATE), size(u32::MAX, u32::MAX, u32::MAX));
+        let dearest =
+            RateCard::new(Rates::new(MAX_RATE, MAX_RATE, MAX_RATE), size(u32::MAX, u32::MAX, u32::MAX));
         assert_eq!(RateCard::of(&Traits::new(dearest.to_traits()).unwrap()), Some(dearest));
     }
 
@@ -237,7 +253,11 @@ mod tests {
         let sized = |wanted| card().sized(&unit, 130, &wanted);
         assert_eq!(sized(size(1, 256, 0)), Some((unit, 130)));
         assert_eq!(sized(size(3, 5_120, 40)), Some((size(3, 5_120, 40), 440)));
-        assert_eq!(sized(size(1, 1_025, 0)), Some((size(1, 1_025, 10), 131)), "a part of a base unit is a whole one");
+        assert_eq!(
+            sized(size(1, 1_025, 0)),
+            Some((size(1, 1_025, 10), 131)),
+            "a part of a base unit is a whole one"
+        );
         assert_eq!(sized(size(9, 1_024, 0)), None);
         assert_eq!(sized(Resources { gpus: 1, ..unit }), None);
         assert_eq!(card().sized(&unit, u64::MAX, &size(2, 0, 0)), None);

@@ -32,6 +32,8 @@ use crate::{
 const BID: [&str; 9] =
     ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "10m", "--wait"];
 
+const CARD: [&str; 6] = ["--vcpu-price", "0.001/s", "--memory-price", "0.004/s", "--disk-price", "0"];
+
 /// The test, with the program of another release.
 pub struct Releases {
     other: PathBuf,
@@ -115,7 +117,9 @@ async fn trade(
     if round == "ours" {
         offer_storage(&provider, &buyer).await?;
     }
-    tell(&provider, &["offer", "post", "--memory", "256MiB", "--price", "0.002 CTK/s"]).await?;
+    // The other release knows no rate cards, and rents the smallest machine.
+    let price: &[&str] = if round == "ours" { &CARD } else { &["--price", "0.002 CTK/s"] };
+    tell(&provider, &[&["offer", "post", "--memory", "256MiB"], price].concat()).await?;
 
     let seller = provider.address()?.to_string();
     let bid = [BID.as_slice(), &["--provider", &seller]].concat();

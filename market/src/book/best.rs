@@ -43,7 +43,7 @@ pub struct Quote {
     pub offer: Signed<Offer>,
     /// Its provider's points.
     pub points: u64,
-    /// Price × units of the bid, in base units per second.
+    /// The price of the bid's size and units, in base units per second.
     pub rate: u64,
 }
 
@@ -100,6 +100,7 @@ struct Search<'a> {
 impl Search<'_> {
     fn fit(&self, id: u32) -> Option<Fit> {
         let hot = self.book.offers.hot(id);
+        let terms = self.book.offers.sized(hot, &self.spec.unit);
         let provider = self.book.makers.slot(hot.maker);
         let context = MatchContext {
             now: self.now,
@@ -108,7 +109,7 @@ impl Search<'_> {
             floor: self.book.limits.floor,
         };
         let pair = Pair {
-            terms: &hot.terms,
+            terms: &terms,
             has_traits: || includes(self.book.offers.sets.ids(hot.set), &self.traits),
             provider: &provider.address,
             bid: self.bid,
@@ -116,7 +117,7 @@ impl Search<'_> {
             context: &context,
         };
         let points = Reverse(provider.maker.points);
-        pair.fits().then_some(Fit { price: hot.terms.price, points, id })
+        pair.fits().then_some(Fit { price: terms.price, points, id })
     }
 }
 
@@ -126,10 +127,10 @@ impl Visitor for Search<'_> {
         kth.map_or(self.affordable, |price| *price)
     }
 
-    fn visit(&mut self, price: u64, id: u32) -> usize {
+    fn visit(&mut self, _least_price: u64, id: u32) -> usize {
         let Some(fit) = self.fit(id) else { return 1 };
         self.fits.push(fit);
-        self.cheapest.push(price);
+        self.cheapest.push(fit.price);
         if self.cheapest.len() > self.k {
             self.cheapest.pop();
         }

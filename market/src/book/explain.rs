@@ -48,6 +48,7 @@ pub(super) fn explain(book: &Book, bid: &Bid, spec: &Spec, now: u64) -> Explanat
     let mut has_sets: Vec<Option<bool>> = vec![None; sets.bound()];
     for id in book.offers.live() {
         let hot = book.offers.hot(id);
+        let terms = book.offers.sized(hot, &spec.unit);
         let provider = book.makers.slot(hot.maker);
         let has_traits = *has_sets[hot.set as usize]
             .get_or_insert_with(|| possible && includes(sets.ids(hot.set), &wanted));
@@ -55,15 +56,15 @@ pub(super) fn explain(book: &Book, bid: &Bid, spec: &Spec, now: u64) -> Explanat
             MatchContext { provider: &provider.maker, ..book.context(provider.address, bid.buyer, now) };
         let has_traits = || has_traits;
         let pair =
-            Pair { terms: &hot.terms, has_traits, provider: &provider.address, bid, spec, context: &context };
+            Pair { terms: &terms, has_traits, provider: &provider.address, bid, spec, context: &context };
         let missed = Rule::ALL.map(|rule| !pair.holds(rule));
         let count = missed.iter().filter(|missed| **missed).count();
         explanation.offers += 1;
         explanation.fit += usize::from(count == 0);
         counts.iter_mut().zip(missed).for_each(|(count, missed)| *count += usize::from(missed));
         let best = nearest.map_or((usize::MAX, u64::MAX), |(count, price, _)| (count, price));
-        if count > 0 && (count, hot.terms.price) <= best {
-            let candidate = (count, hot.terms.price, book.offers.digest(id));
+        if count > 0 && (count, terms.price) <= best {
+            let candidate = (count, terms.price, book.offers.digest(id));
             nearest = Some(nearest.map_or(candidate, |nearest| nearest.min(candidate)));
         }
     }

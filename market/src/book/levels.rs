@@ -152,15 +152,16 @@ pub(super) fn of_bid(bid: &Bid, spec: &Spec) -> Measure {
     Measure::new(u32::MAX - spec.unit.vcpus, resources(&spec.unit, Scale::down), is)
 }
 
-/// How undemanding a bid must be, and what it must pay, for an offer to serve it: compare [`of_bid`].
-pub(super) fn served_by(terms: &Terms, units: u32, points: u64) -> Measure {
+/// How undemanding a bid must be, and what it must pay, for an offer to serve it: compare [`of_bid`]. `terms` are those of
+/// its largest size, and `price` is that of its smallest.
+pub(super) fn served_by(terms: &Terms, price: u64, units: u32, points: u64) -> Measure {
     let serves = [
         UNITS.down(units.into()),
         BOND.down(bond(terms.largest_bond(1))),
         DURATION_SECONDS.down(terms.max_duration.into()),
         DURATION_SECONDS.up(terms.min_duration.into()),
         POINTS.down(points),
-        RATE.up(terms.price),
+        RATE.up(price),
     ];
     Measure::new(u32::MAX - terms.unit.vcpus, resources(&terms.unit, Scale::down), serves)
 }

@@ -22,6 +22,7 @@ use crate::{
     fit::Terms,
     limits::MAX_OFFER_LIFE_SECONDS,
     orders::Offer,
+    resources::Resources,
     signature::{OrderSignature, Signed},
 };
 
@@ -174,7 +175,9 @@ impl Offers {
             return;
         }
         let units = fundable(&hot.terms, maker.maker.free, floor);
-        let measure = levels::of_offer(&hot.terms, units, maker.maker.points);
+        // An offer with a rate card has the levels of its largest size, and the place of its smallest.
+        let largest = hot.terms.largest(self.sets.card(hot.set));
+        let measure = levels::of_offer(&largest, units, maker.maker.points);
         if self.index.has(id) {
             self.index.relevel(id, measure);
         } else {
@@ -319,6 +322,16 @@ impl Offers {
     #[inline]
     pub(super) fn hot(&self, id: u32) -> &Hot {
         self.hot.get(id)
+    }
+
+    /// An offer's numbers for a bid that wants units of at least `wanted`.
+    #[inline]
+    pub(super) fn sized(&self, hot: &Hot, wanted: &Resources) -> Terms {
+        if hot.terms.unit.covers(wanted) {
+            hot.terms
+        } else {
+            hot.terms.sized(self.sets.card(hot.set), wanted)
+        }
     }
 
     pub(super) fn digest(&self, id: u32) -> B256 {

@@ -20,6 +20,7 @@ use super::traitsets::includes;
 use crate::{
     fit::{Pair, Terms},
     orders::{Offer, Order as _},
+    rate_card::RateCard,
     rule::{Maker, MatchContext},
 };
 
@@ -36,6 +37,7 @@ struct Search<'a, 'o> {
     book: &'a Book,
     offer: &'o Offer,
     terms: Terms,
+    card: Option<RateCard>,
     provider: Maker,
     now: u64,
     /// The offer's traits, as far as some bid wants them.
@@ -82,7 +84,7 @@ impl Visitor for Search<'_, '_> {
             ..book.context(self.offer.provider, bid.buyer, self.now)
         };
         let pair = Pair {
-            terms: &self.terms,
+            terms: &self.terms.sized(self.card.as_ref(), &entry.spec.unit),
             has_traits: || has_traits,
             provider: &self.offer.provider,
             bid,
@@ -118,11 +120,14 @@ pub(super) fn search<'a>(
     if k == 0 || each == 0 || units == 0 {
         return Served { bids: Vec::new(), complete: true };
     }
-    let filter = Filter { measure: levels::served_by(&terms, units, provider.points), traits: &[] };
+    let card = RateCard::of(&offer.traits);
+    let measure = levels::served_by(&terms.largest(card.as_ref()), terms.price, units, provider.points);
+    let filter = Filter { measure, traits: &[] };
     let mut search = Search {
         book,
         offer,
         terms,
+        card,
         provider,
         now,
         traits: book.bids.sets.known(&offer.traits),

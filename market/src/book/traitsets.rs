@@ -5,13 +5,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::pages::Ids;
-use crate::traits::Traits;
+use crate::{rate_card::RateCard, traits::Traits};
 
 #[derive(Clone, Debug)]
 struct Set {
     traits: Traits,
     /// Numbers of its traits, sorted.
     ids: Box<[u32]>,
+    /// Boxed, since most sets have none.
+    card: Option<Box<RateCard>>,
     uses: u32,
 }
 
@@ -39,7 +41,8 @@ impl TraitSets {
         ids.sort_unstable();
         let id = self.set_ids.take();
         self.sets.resize(self.set_ids.bound() as usize, None);
-        self.sets[id as usize] = Some(Set { traits: traits.clone(), ids, uses: 1 });
+        let card = RateCard::of(traits).map(Box::new);
+        self.sets[id as usize] = Some(Set { traits: traits.clone(), ids, card, uses: 1 });
         self.by_traits.insert(traits.clone(), id);
         id
     }
@@ -80,6 +83,12 @@ impl TraitSets {
     pub(super) fn traits(&self, id: u32) -> Traits {
         let set = self.sets.get(id as usize).and_then(Option::as_ref);
         set.map_or_else(Traits::default, |set| set.traits.clone())
+    }
+
+    /// The rate card that a set states.
+    #[inline]
+    pub(super) fn card(&self, id: u32) -> Option<&RateCard> {
+        self.sets.get(id as usize)?.as_ref()?.card.as_deref()
     }
 
     /// Numbers of a set's traits, sorted.

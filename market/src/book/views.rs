@@ -89,6 +89,11 @@ impl Book {
         entries.into_iter()
     }
 
+    /// All bids, without the cost of sorting them.
+    pub fn bids_in_any_order(&self) -> impl Iterator<Item = &BidEntry> {
+        self.bids.counted().map(|(entry, _)| entry)
+    }
+
     /// How many bids there are.
     pub fn bid_count(&self) -> usize {
         self.bids.counted_count()

@@ -7,8 +7,8 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use sublet_market::{
-    Bid, BidEntry, Book, BookLimits, Maker, MatchContext, Offer, Order, OrderMessage, OrderSignature, Rule,
-    Signed, Spec, first_miss, misses,
+    Bid, BidEntry, Book, BookLimits, Maker, MatchContext, Offer, Order, OrderMessage, OrderSignature,
+    Resources, Rule, Signed, Spec, first_miss, misses,
 };
 
 use crate::book_steps::{PARTIES, Step, bid, operator, party, step};
@@ -127,6 +127,7 @@ impl Oracle {
     }
 
     fn fits(&self, offer: &Offer, bid: &Bid, spec: &Spec) -> bool {
+        let offer = &sized(offer, spec);
         let (provider, buyer) = (self.maker(offer.provider), self.maker(bid.buyer));
         let rate = offer.price_per_second * u64::from(spec.units);
         let bond = u128::from(rate) * u128::from(offer.bond_seconds);
@@ -157,7 +158,7 @@ impl Oracle {
             self.live().filter(|taken| self.missed(&taken.offer, bid, spec).is_empty()).collect();
         fits.sort_by_key(|Taken { offer, digest, .. }| {
             let spread = keccak256([bid_digest.as_slice(), offer.provider.as_slice()].concat());
-            (offer.price_per_second, Reverse(self.maker(offer.provider).points), spread, *digest)
+            (sized(offer, spec).price_per_second, Reverse(self.maker(offer.provider).points), spread, *digest)
         });
         fits.into_iter().map(|taken| taken.digest).collect()
     }
@@ -192,6 +193,28 @@ impl Oracle {
         });
         let digests = offers.map(|taken| taken.digest).chain(self.counted_bids().map(|bid| bid.digest));
         digests.map(|digest| U256::from_be_bytes(digest.0)).fold(U256::ZERO, U256::wrapping_add).into()
+    }
+}
+
+/// The offer as its rate card sells it to a spec.
+fn sized(offer: &Offer, spec: &Spec) -> Offer {
+    let numbers =
+        |key| Some(offer.traits.value(key)?.split(':').map(|n| n.parse().unwrap()).collect::<Vec<u32>>());
+    let Some((rates, limits)) = numbers("rates").zip(numbers("up-to")) else { return offer.clone() };
+    let three = |unit: &Resources| [unit.vcpus, unit.memory_mib, unit.disk_gib];
+    let (has, wants) = (three(&offer.unit), three(&spec.unit));
+    let size: [u32; 3] = std::array::from_fn(|i| has[i].max(wants[i]));
+    let most: [u32; 3] = std::array::from_fn(|i| has[i].max(limits[i]));
+    let lacks_others = spec.unit.gpus > offer.unit.gpus || spec.unit.disk_iops > offer.unit.disk_iops;
+    if size == has || lacks_others || (0..3).any(|i| size[i] > most[i]) {
+        return offer.clone();
+    }
+    let [vcpus, memory, disk] = std::array::from_fn(|i| (size[i] - has[i]) * rates[i]);
+    Offer {
+        unit: Resources { vcpus: size[0], memory_mib: size[1], disk_gib: size[2], ..offer.unit },
+        units: (0..3).filter_map(|i| most[i].checked_div(size[i])).fold(offer.units, u32::min),
+        price_per_second: offer.price_per_second + u64::from(vcpus + memory.div_ceil(1_024) + disk),
+        ..offer.clone()
     }
 }
 
@@ -278,7 +301,7 @@ impl Both {
         for quote in &found.quotes {
             let taken = oracle.offers.iter().find(|taken| taken.digest == quote.digest).unwrap();
             prop_assert_eq!(&quote.offer.order, &taken.offer, "it comes out as it went in");
-            let rate = taken.offer.price_per_second * u64::from(spec.units);
+            let rate = sized(&taken.offer, spec).price_per_second * u64::from(spec.units);
             prop_assert_eq!((quote.rate, quote.points), (rate, oracle.maker(taken.offer.provider).points));
         }
         let known: Vec<&Taken> =
@@ -293,10 +316,9 @@ impl Both {
             explanation.failed,
             counts.into_iter().filter(|(_, count)| *count > 0).collect::<Vec<_>>()
         );
-        let nearest = known
-            .iter()
-            .zip(&missed)
-            .min_by_key(|(taken, missed)| (missed.len(), taken.offer.price_per_second, taken.digest));
+        let nearest = known.iter().zip(&missed).min_by_key(|(taken, missed)| {
+            (missed.len(), sized(&taken.offer, spec).price_per_second, taken.digest)
+        });
         let nearest = nearest.filter(|(_, missed)| !missed.is_empty());
         prop_assert_eq!(
             explanation.nearest.map(|nearest| (nearest.offer, nearest.rule)),

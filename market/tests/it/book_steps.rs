@@ -32,7 +32,10 @@ pub(crate) fn operator() -> Address {
 }
 
 fn traits() -> impl Strategy<Value = Traits> {
-    vec(select(vec!["a=1", "a=2", "b=1", "c=1"]), 0..4).prop_map(|texts| Traits::new(texts).unwrap())
+    let card =
+        select(vec![&[][..], &[], &["rates=1:2:0", "up-to=4:700:40"], &["rates=0:0:1", "up-to=9:4096:5"]]);
+    (vec(select(vec!["a=1", "a=2", "b=1", "c=1"]), 0..4), card)
+        .prop_map(|(texts, card)| Traits::new(texts.into_iter().chain(card.iter().copied())).unwrap())
 }
 
 fn wanted() -> impl Strategy<Value = Traits> {

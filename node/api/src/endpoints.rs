@@ -4,6 +4,7 @@
 //! endpoint that answers in JSON also gets a method of the same name on
 //! [`ApiClient`](crate::client::ApiClient).
 
+mod abuse;
 mod access;
 mod addresses;
 mod calls;
@@ -18,12 +19,14 @@ mod handover;
 mod jobs;
 mod leases;
 mod machines;
+mod maintenance;
 mod market;
 mod money;
 mod node;
 mod parameter;
 mod payments;
 mod programs;
+mod proposal;
 mod rented;
 mod reservations;
 mod serial;
@@ -32,6 +35,7 @@ mod volumes;
 mod workloads;
 
 pub use self::{
+    abuse::*,
     access::*,
     addresses::*,
     chain::*,
@@ -44,11 +48,13 @@ pub use self::{
     jobs::*,
     leases::*,
     machines::*,
+    maintenance::*,
     market::*,
     money::*,
     node::*,
     payments::*,
     programs::*,
+    proposal::*,
     rented::*,
     reservations::*,
     serial::*,
@@ -67,14 +73,17 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
     [
         ("The node", node::all()),
         ("Offers and bids", market::all()),
+        ("Starting to sell", proposal::all()),
         ("Leases", leases::all()),
         ("Machines", machines::all()),
+        ("Answering abuse", abuse::all()),
         ("Confidential machines", confidential::all()),
         ("Serial console", serial::all()),
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),
         ("Relayers, vouchers and interruptible leases", payments::all()),
         ("Reserved capacity", reservations::all()),
+        ("Maintenance", maintenance::all()),
         ("Rented nodes", rented::all()),
         ("Deployments and applications", deployments::all()),
         ("Containers", workloads::all()),

@@ -16,12 +16,15 @@
 //! # }
 //! ```
 
+pub mod abuse;
 pub mod addresses;
 mod amount;
 pub mod client;
 pub mod confidential;
 pub mod contexts;
+pub mod demand;
 pub mod deployments;
+pub mod earnings;
 pub mod endpoints;
 pub mod events;
 mod extended;
@@ -32,16 +35,19 @@ pub mod hello;
 pub mod infra;
 pub mod jobs;
 pub mod launch;
+pub mod maintenance;
 pub mod market;
 pub mod nets;
 pub mod payments;
 pub mod pricing;
 pub mod programs;
+pub mod proposal;
 pub mod providers;
 pub mod reach;
 pub mod rented;
 pub mod reservations;
 pub mod schema;
+pub mod speed;
 pub mod tasks;
 pub mod types;
 pub mod uploads;

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use sublet_market::DEFAULT_ACTIVATE_WITHIN;
 
 pub use self::credentials::Requirements;
-pub use self::pricing::{OfferPolicy, Price, PriceRange, PriceRule};
+pub use self::pricing::{OfferPolicy, Price, PriceRange, PriceRule, Rates};
 pub use self::quotes::{QuoteInfo, QuoteRefusal, QuoteRequest, QuoteWarning, QuotedMachine, TradeTerms};
 pub use self::usage::{Domain, UsageChain, UsageEntry, UsageProof, UsageReceipt, UsageRecord};
 use super::amount::Amount;

@@ -133,6 +133,11 @@ impl Home {
         self.0.join("node.toml")
     }
 
+    /// Whether it is a node's home. One that only has contexts is not.
+    pub fn has_node(&self) -> bool {
+        self.config().exists()
+    }
+
     /// The database file.
     pub fn store(&self) -> PathBuf {
         self.0.join("sublet.redb")
@@ -234,7 +239,7 @@ impl Home {
     /// # Errors
     /// What is there, and what to do.
     pub fn require_vacant(&self) -> Result<(), HomeError> {
-        if self.config().exists() {
+        if self.has_node() {
             return Err(HomeError::AlreadyInitialised(self.0.clone()));
         }
         self.refuse_lost_config()?;

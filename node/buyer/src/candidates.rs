@@ -199,7 +199,7 @@ impl Candidates {
     fn unanswered(&self, purchase: &Purchase) -> Vec<Quote> {
         let domain = self.core.chain.domain();
         let quote = |offer: &Signed<Offer>| {
-            let rate = offer.order.rate(purchase.spec.units)?;
+            let rate = offer.order.rate_for(&purchase.spec)?;
             Some(Quote { digest: offer.order.digest(&domain), offer: offer.clone(), points: 0, rate })
         };
         purchase.asked.iter().filter_map(quote).collect()

@@ -1,18 +1,24 @@
 //! What a lease must have to continue another lease's machine.
 
-use sublet_market::{Offer, PortAction, traits::LIVE};
+use sublet_market::{Offer, PortAction, Resources, traits::LIVE};
 use sublet_store::{Purchase, Source};
 
 /// Whether a machine can go on in a unit of this offer, as far as the offer tells.
 pub fn fits(source: &Source, offer: &Offer) -> bool {
-    let size = |unit: &sublet_market::Resources| (unit.vcpus, unit.memory_mib, unit.disk_gib);
+    let size = |unit: &Resources| (unit.vcpus, unit.memory_mib, unit.disk_gib);
     let publishes = |action: &PortAction| {
         let by_name = matches!(action, PortAction::Publish { by_name: true, .. });
         offer.traits.contains(if by_name { "ingress=http" } else { "ingress=tcp" })
     };
-    source.exact_unit.as_ref().is_none_or(|unit| size(unit) == size(&offer.unit))
+    source.exact_unit.as_ref().is_none_or(|unit| size(unit) == size(&offer.terms().sized(unit).unit))
         && source.live_kind.as_deref().zip(offer.traits.value(LIVE)).is_none_or(|(here, there)| here == there)
         && (!source.needs_ingress || source.publish.iter().all(publishes))
+}
+
+/// The unit to bid for. A rate card sells what a bid asks for, so a machine that must keep its `exact` size names that.
+pub fn unit_to_ask(wanted: Resources, exact: Option<Resources>) -> Resources {
+    let Resources { vcpus, memory_mib, disk_gib, .. } = exact.unwrap_or(wanted);
+    Resources { vcpus, memory_mib, disk_gib, ..wanted }
 }
 
 /// Whether the machine in the new place is not the one of the old place, as far as that was ever known.
@@ -22,7 +28,7 @@ pub fn is_another(old: &Purchase, new: &Purchase) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use sublet_market::{Resources, Traits};
+    use sublet_market::Traits;
 
     use super::*;
     use sublet_core::samples::quote;

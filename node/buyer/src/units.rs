@@ -28,17 +28,21 @@ pub fn choose(machines: impl Iterator<Item = (u32, u64)>) -> Option<u32> {
 /// Terms for one unit, as terms for so many smaller ones that have at least as much together.
 #[must_use]
 pub fn split(terms: TradeTerms, units: u32) -> TradeTerms {
+    TradeTerms { unit: part(&terms.unit, units), units: units.max(1), ..terms }
+}
+
+/// The smallest unit of which so many have `whole` together.
+#[must_use]
+pub fn part(whole: &Resources, units: u32) -> Resources {
     let units = units.max(1);
-    let whole = terms.unit;
-    let unit = Resources {
+    Resources {
         vcpus: whole.vcpus.div_ceil(units),
         memory_mib: whole.memory_mib.div_ceil(units),
         disk_gib: whole.disk_gib.div_ceil(units),
         gpus: whole.gpus.div_ceil(units),
         disk_iops: whole.disk_iops.div_ceil(units),
         net_mbps: whole.net_mbps.div_ceil(units),
-    };
-    TradeTerms { unit, units, ..terms }
+    }
 }
 
 /// What the whole machine of a bid has at least.

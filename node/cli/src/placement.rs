@@ -34,7 +34,7 @@ const COMMANDS: &[(&str, Placement, &str)] = &[
         "run releases rollback docker-context mcp ps ssh exec cp forward logs stop start reboot ssh-config",
     ),
     ("", Node, "bill faucet status console top events doctor notify"),
-    ("", Host, "up init devnet"),
+    ("", Host, "up provide init devnet"),
     ("", Anywhere, "version completions machine-names manual"),
     ("address", Node, "add ls rm"),
     ("audit", Node, "show export verify"),
@@ -78,7 +78,7 @@ const COMMANDS: &[(&str, Placement, &str)] = &[
     ("machine", Node, "history"),
     ("net", Node, "create list delete"),
     ("network", Host, "create faucet show verify update export"),
-    ("node", Host, "run start stop logs"),
+    ("node", Host, "run start stop restart logs"),
     ("node", Node, "status reach book-digest"),
     ("offer", Spends, "post change"),
     ("offer", Node, "try cancel list"),
@@ -87,10 +87,12 @@ const COMMANDS: &[(&str, Placement, &str)] = &[
     ("peer", Node, "history"),
     ("points", Node, "show"),
     ("provider", Spends, "reclaim"),
-    ("provider", Node, "show drain resume"),
+    ("provider", Node, "who block unblock blocks"),
+    ("provider", Node, "show earnings demand drain resume"),
     ("provider", Host, "check"),
     ("provider aws", Host, "plan policy audit"),
     ("provider incus", Host, "move setup-network"),
+    ("provider maintenance", Node, "schedule show cancel"),
     ("reserve", Spends, "sell unlist split transfer return issue retire"),
     ("reserve", Node, "list offers issued"),
     ("snapshot", Node, "create list restore download upload delete"),
@@ -178,7 +180,7 @@ pub(crate) async fn enter(local: &Context, path: &str, named: Option<&str>) -> a
 fn current(local: &Context) -> anyhow::Result<String> {
     let name = local.contexts().current()?;
     if name == LOCAL
-        && !local.home.config().exists()
+        && !local.home.has_node()
         && let Some(other) = local.contexts().names().first()
     {
         let choose = local.home_command(&format!("context use {other}"));

@@ -7,6 +7,7 @@
 //! The first paragraph of each field's doc comment is its entry in `docs/reference/configuration.md`, which the test in
 //! `config/reference.rs` generates.
 
+mod abuse;
 mod api;
 mod chain;
 mod cloudwatch;
@@ -22,6 +23,7 @@ mod overflow;
 mod overrides;
 mod p2p;
 mod parse;
+mod power;
 mod pricing;
 mod problem;
 mod provider;
@@ -46,6 +48,7 @@ use sublet_keys::WalletConfig;
 
 pub(crate) use self::chain::WEI_PER_GWEI;
 pub use self::{
+    abuse::{HistoryConfig, NewcomersConfig},
     api::{ApiConfig, ApiTlsConfig},
     chain::ChainConfig,
     cloudwatch::CloudWatchConfig,
@@ -58,6 +61,7 @@ pub use self::{
     overflow::OverflowConfig,
     overrides::{Override, OverrideError},
     p2p::{DEFAULT_LISTEN, P2pSection},
+    power::{EnergyPrice, PowerConfig},
     pricing::{GeneratedOffersConfig, GeneratedPrice, IdleConfig, PriceFeedConfig},
     provider::ProviderConfig,
     routers::RelaySection,
@@ -200,10 +204,15 @@ impl Config {
         let path = home.config();
         let text = text_file::read(&path, text_file::USUAL_LIMIT)
             .map_err(|source| ConfigError::Read { path: path.clone(), source })?;
+        Self::load_text(home, &text, flags)
+    }
+
+    /// The same for a text that is to become the file of `home`.
+    pub fn load_text(home: &Home, text: &str, flags: &[Override]) -> Result<Self, ConfigError> {
         let mut overrides = Override::from_environment(std::env::vars());
         overrides.extend_from_slice(flags);
-        token::adopt(home, &text, &overrides);
-        let mut config = Self::parse_with(&path, &text, &overrides)?;
+        token::adopt(home, text, &overrides);
+        let mut config = Self::parse_with(&home.config(), text, &overrides)?;
         config.chain.deployment = home.path().join(&config.chain.deployment);
         config.wallet.resolve(home.path());
         config.api.resolve(home.path());

@@ -4,6 +4,7 @@
 mod consents;
 mod holds;
 mod mandates;
+pub(crate) mod newcomers;
 mod repeats;
 pub mod reseller;
 
@@ -24,9 +25,9 @@ use sublet_market::{
 };
 use sublet_store::{OpenPorts, Promise, is_sublet};
 
-use self::{consents::Consents, holds::Part, reseller::Reseller};
+use self::{consents::Consents, holds::Part, newcomers::Newcomers, reseller::Reseller};
 use super::{
-    ProviderSettings,
+    ProviderSettings, blocks,
     capacity::Capacity,
     commitments::{Commitments, Want},
     declined::{Declined, DeclinedAsks},
@@ -87,6 +88,7 @@ pub struct Admission {
     consents: Consents,
     /// The asks that were declined lately.
     declined: Declined,
+    newcomers: Newcomers,
 }
 
 impl Admission {
@@ -116,6 +118,7 @@ impl Admission {
             quotes: Arc::clone(quotes),
             consents: Consents::default(),
             declined: Declined::default(),
+            newcomers: Newcomers::new(core, adapter, config.newcomers.clone()),
         }
     }
 
@@ -158,6 +161,9 @@ impl Admission {
         // What costs nothing to check comes first, the chain's state second, the turn for the capacity last.
         let mut request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_untrusted(node, &request).await?;
+        if !request.is_reserved() {
+            Box::pin(blocks::admit(&self.core, request.bid.order.buyer, request.signer)).await?;
+        }
         request.is_signer_fixed |= self.check_sponsor(&request).await?;
         for hook in self.hooks.iter().filter(|_| !request.is_reserved()) {
             hook.admit(request.bid.order.buyer).await?;
@@ -181,6 +187,7 @@ impl Admission {
         locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
         let commitments = self.commitments()?;
         self.check_money(request, &commitments, &locked, &buyer, &ours)?;
+        self.newcomers.check(request, buyer.points).await?;
         let unknown = self.is_unknown(&request.bid.order, &buyer, &commitments);
         self.check_gate(&request.bid.order, unknown, settle_by).await
     }
@@ -201,6 +208,7 @@ impl Admission {
         }
         let commitments = self.commitments()?;
         self.check_money(&request, &commitments, &locked, &buyer, &ours)?;
+        self.newcomers.check(&request, buyer.points).await?;
         let unknown = !request.is_reserved() && self.is_unknown(&request.bid.order, &buyer, &commitments);
         if self.core.ledger.archived_count() != archived {
             return Err(decline(
@@ -356,7 +364,7 @@ impl Admission {
             self.check_buyer(bid, buyer)?;
         }
         let offer = &request.offer.signed.order;
-        let rate = offer.rate(request.spec.units).unwrap_or(u64::MAX);
+        let rate = offer.rate_for(&request.spec).unwrap_or(u64::MAX);
         let bond = u128::from(rate) * u128::from(bid.bond_seconds(rate, offer.bond_seconds));
         let want = Want { buyer: bid.buyer, budget: bid.budget(), bond };
         let our_left = ours.free.saturating_sub(self.reserved()?.total(locked));
@@ -371,7 +379,11 @@ impl Admission {
     ) -> Result<(), Decline> {
         // The machine is what is sold, which may be more than what was asked for.
         let offer = &request.offer.signed.order;
-        let sold = Spec { unit: offer.unit, traits: offer.traits.clone(), ..request.spec.clone() };
+        let sold = Spec {
+            unit: offer.unit_for(&request.spec),
+            traits: offer.traits.clone(),
+            ..request.spec.clone()
+        };
         let need =
             sold.total().ok_or_else(|| decline(DeclineCode::Malformed, "units × resources is too large"))?;
         let need = if offer.unit == sublet_market::storage::UNIT { Resources::default() } else { need };
@@ -434,7 +446,7 @@ impl Admission {
     ) -> Result<Signed<Accept>, Decline> {
         let offer = &request.offer.signed.order;
         let now = self.core.now();
-        let list = offer.rate(request.spec.units).unwrap_or(u64::MAX);
+        let list = offer.rate_for(&request.spec).unwrap_or(u64::MAX);
         let bid = &request.bid.order;
         // No dearer than what this node has quoted for the bid.
         let rate = self.quotes.rate(&request.id).map_or(list, |quoted| quoted.min(list));

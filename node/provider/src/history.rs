@@ -142,7 +142,7 @@ impl History {
     /// Collects flows and deletes old records until `stop`.
     pub(super) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
-            Runner::every(COLLECT_EVERY, stop).interruptible().run("outgoing traffic", || self.collect()),
+            Runner::every(COLLECT_EVERY, stop).run("outgoing traffic", || self.collect()),
             Runner::every(PRUNE_EVERY, stop).run("the history", || async { self.prune() }),
         );
     }

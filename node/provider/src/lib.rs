@@ -6,15 +6,18 @@
 
 pub mod admission;
 mod api;
+pub mod blocks;
 mod buyers;
 mod capacity;
 pub mod commitments;
 pub mod decide;
 mod declined;
 pub mod declines;
+pub mod demand;
 mod disks;
 mod drain;
 mod each_block;
+pub mod history;
 pub mod hooks;
 mod ingress;
 pub mod inquiries;
@@ -56,8 +59,10 @@ use tokio_util::sync::CancellationToken;
 use self::{
     admission::{Admission, reseller::Reseller},
     capacity::Capacity,
+    demand::Demand,
     disks::Disks,
     drain::Drain,
+    history::{History, HistorySettings},
     hooks::ProviderHook,
     ingress::Ingress,
     isolation::Isolation,
@@ -76,9 +81,14 @@ use self::{
     tunnel::{Tunnels, trial::Trials},
 };
 
+pub use admission::newcomers::NewcomerLimits;
 pub use api::Obligations;
 pub use declined::DeclinedAsks;
-pub use drain::Remaining;
+pub use drain::{
+    Remaining,
+    schedule::Schedule,
+    windows::{Affected, Answer as WindowAnswer},
+};
 pub use ingress::IngressSettings;
 pub use live_offer::LiveOffer;
 pub use obstacles::{Extent, Obstacle};
@@ -105,6 +115,8 @@ pub struct Provider {
     pub offers: Arc<Offers>,
     /// What keeps this node from selling.
     pub obstacles: Obstacles,
+    /// Recent bids, and what became of them.
+    pub demand: Arc<Demand>,
     /// Answers asks.
     pub admission: Admission,
     /// The machines of leases.
@@ -115,6 +127,8 @@ pub struct Provider {
     pub tunnels: Arc<Tunnels>,
     /// The ports of machines.
     pub ingress: Arc<Ingress>,
+    /// Finds the lease behind a complaint.
+    pub history: Arc<History>,
     /// Cuts machines off.
     pub isolation: Arc<Isolation>,
     /// Asks buyers to leave.
@@ -157,6 +171,10 @@ pub struct ProviderSettings {
     pub backoff: Duration,
     /// The points that a buyer needs.
     pub min_buyer_points: u64,
+    /// What buyers without a history here may lease.
+    pub newcomers: NewcomerLimits,
+    /// What is kept to answer complaints.
+    pub history: HistorySettings,
     /// How much of what is not leased unsettled accepts may hold for buyers that nothing speaks for, in percent.
     pub unknown_buyers_percent: u8,
     /// Whether this node settles by itself what it accepts of such buyers.
@@ -201,7 +219,8 @@ impl Provider {
         let capacity = Capacity::new(&core, &adapter, trial_boots);
         let set_aside = SetAside::new(&core, &adapter, &capacity, config.floor);
         let offers = Offers::new(&core, &adapter, &config, &hooks, &capacity, &set_aside, &disks);
-        let quotes = Quotes::new(&core, &config, &offers);
+        let demand = Demand::new(&core, &config, &capacity, &offers);
+        let quotes = Quotes::new(&core, &config, &offers, &demand);
         let admission = Admission::new(
             &core, &adapter, &config, &hooks, &reseller, &capacity, &set_aside, &disks, &offers, &quotes,
         );
@@ -214,6 +233,7 @@ impl Provider {
             obstacles: Obstacles::new(&core, &adapter, &home, &capacity, &set_aside, &offers),
             sweeper: Sweeper::new(&core, &adapter, &capacity, &disks, &trials, steps.machine_jobs()),
             stop_times: Arc::new(StopTimes::new(Jobs::new(stop.clone()))),
+            history: History::new(&core, &adapter, &home, config.history, config.ingress.clone()),
             isolation: Isolation::new(&core, &adapter, &ingress, stop.clone()),
             drain: Drain::new(&core, &home, stop),
             core,
@@ -225,6 +245,7 @@ impl Provider {
             set_aside,
             disks,
             offers,
+            demand,
             quotes,
             admission,
             machines,
@@ -249,10 +270,12 @@ impl Provider {
             Box::pin(self.obstacles.run(&stop)),
             Box::pin(losses::watch_bonds(&self.core, &stop)),
             self.capacity.run_trial_boots(&stop),
+            self.demand.keep(&stop),
             self.tunnels.run(&stop),
             self.tunnels.watch_grants(&stop),
             reclaim::run(&self.core, &stop),
             self.ingress.run(&stop),
+            Box::pin(self.history.run(&stop)),
             self.steps.unconfirmed().watch(&self.core, &stop)
         );
     }
@@ -296,6 +319,8 @@ impl Provider {
         let open = self.core.store.all::<Promise>()?;
         let observed = self.machines.observe(&open, sweep).await;
         let machines = &observed.machines;
+        // Its failure must not hold up the rest.
+        let recorded = self.history.observe(&open, machines);
         if observed.whole {
             self.capacity.note_unexplained(machines)?;
         }
@@ -323,6 +348,6 @@ impl Provider {
             self.sweeper.remove_disks().await?;
             self.machines.count_usage().await;
         }
-        Ok(())
+        recorded
     }
 }

@@ -151,7 +151,7 @@ pub fn order_of(promise: Promise) -> LeaseOrder {
     LeaseOrder {
         lease: promise.id,
         // The unit that is sold, which may be more than what was asked for.
-        unit: promise.offer.order.unit,
+        unit: promise.offer.order.unit_for(&promise.spec),
         units: promise.spec.units,
         cost: u128::from(accept.rate) * u128::from(promise.bid.order.duration),
         provider: accept.provider,

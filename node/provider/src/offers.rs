@@ -6,6 +6,7 @@
 
 mod generated;
 mod private;
+mod rate_card;
 mod templates;
 
 use std::{collections::HashMap, sync::Arc, time::UNIX_EPOCH};
@@ -197,8 +198,8 @@ impl Offers {
             let free = self.set_aside.unreserved(free, &commitments, &owed, longest);
             let units =
                 if template.cancelled { 0 } else { self.units_for_sale(&template, &commitments, &free)? };
-            if self.is_due(&template, units) {
-                self.renew(series, units).await?;
+            if self.is_due(&template, units, &free) {
+                self.renew(series, units, &free).await?;
             }
             self.publish_newest(series).await;
         }
@@ -206,7 +207,7 @@ impl Offers {
         Ok(())
     }
 
-    fn is_due(&self, template: &OfferTemplate, units: u32) -> bool {
+    fn is_due(&self, template: &OfferTemplate, units: u32, free: &Resources) -> bool {
         let Some(newest) = self.newest(template.series) else {
             // After a restart peers may still hold a version with units: say what is left, if anything may be live.
             return units > 0 || self.core.now() <= template.live_until;
@@ -217,11 +218,12 @@ impl Offers {
         }
         let half = self.config.offer_lifetime.as_secs() / 2;
         let old = self.core.now().saturating_add(half) >= offer.valid_until;
-        let is_repriced = offer.terms() != self.terms_of(template, offer.units, offer.valid_until);
+        let is_repriced =
+            offer.terms() != self.offer_within(template, offer.units, free, offer.valid_until).terms();
         offer.units != units || old || is_repriced
     }
 
-    async fn renew(&self, series: u64, units: u32) -> Result<(), EngineError> {
+    async fn renew(&self, series: u64, units: u32, free: &Resources) -> Result<(), EngineError> {
         // Milliseconds of the clock keep the numbers rising even if the store is lost; +1 if it stands still.
         let clock = wall::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let clock = u64::try_from(clock).unwrap_or(u64::MAX);
@@ -236,7 +238,7 @@ impl Offers {
         })?;
         let Some(template) = template else { return Ok(()) };
         failpoint::reach(&["provider.offer.numbered"]);
-        let signed = self.core.account.sign(self.offer_of(&template, units, valid_until)).await?;
+        let signed = self.core.account.sign(self.offer_within(&template, units, free, valid_until)).await?;
         let digest = signed.order.digest(&self.core.chain.domain());
         self.add(template.series, LiveOffer::unpublished(digest, signed));
         Ok(())
@@ -251,9 +253,22 @@ impl Offers {
         terms
     }
 
-    /// The offer that a template makes.
+    /// The offer that a template makes of its unit alone.
     pub(super) fn offer_of(&self, template: &OfferTemplate, units: u32, valid_until: u64) -> Offer {
-        self.terms_of(template, units, valid_until).offer(OfferVersion {
+        self.offer_within(template, units, &template.terms.unit, valid_until)
+    }
+
+    /// The offer that a template makes while so much is `free`.
+    pub(super) fn offer_within(
+        &self,
+        template: &OfferTemplate,
+        units: u32,
+        free: &Resources,
+        valid_until: u64,
+    ) -> Offer {
+        let mut terms = self.terms_of(template, units, valid_until);
+        rate_card::state(&mut terms, free);
+        terms.offer(OfferVersion {
             provider: self.core.account.maker(),
             node: self.core.node,
             series: template.series,

@@ -23,7 +23,9 @@ use sublet_runtime::Runner;
 use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::{ProviderSettings, commitments::Commitments, live_offer::LiveOffer, offers::Offers};
+use super::{
+    ProviderSettings, commitments::Commitments, demand::Demand, live_offer::LiveOffer, offers::Offers,
+};
 
 /// How often the bids are checked when no new one came.
 const POLL_EVERY: Duration = Duration::from_secs(2);
@@ -174,15 +176,22 @@ pub(super) struct Quotes {
     core: Arc<Core>,
     config: Arc<ProviderSettings>,
     offers: Arc<Offers>,
+    demand: Arc<Demand>,
     quoted: Mutex<Quoted>,
 }
 
 impl Quotes {
-    pub(super) fn new(core: &Arc<Core>, config: &Arc<ProviderSettings>, offers: &Arc<Offers>) -> Arc<Self> {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        config: &Arc<ProviderSettings>,
+        offers: &Arc<Offers>,
+        demand: &Arc<Demand>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
             config: Arc::clone(config),
             offers: Arc::clone(offers),
+            demand: Arc::clone(demand),
             quoted: Mutex::default(),
         })
     }
@@ -204,8 +213,9 @@ impl Quotes {
                     drop(permit);
                 });
             }
+            let observed = self.demand.observe().await;
             tokio::time::sleep(PASS_PAUSE).await;
-            Ok::<_, !>(())
+            observed
         };
         Runner::every(POLL_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed().run("bids", pass).await;
     }
@@ -261,6 +271,7 @@ impl Quotes {
             bid.node != self.core.node
                 && points >= self.config.min_buyer_points
                 && quoted.may(entry.digest, bid, &served, clock)
+                && !crate::blocks::is_blocked(&self.core.store, bid.buyer).unwrap_or(false)
         };
         let open = book.search_bids(offer, now, (MAX_BIDS, MAX_OF_ONE), &is_open).bids;
         open.into_iter().map(|entry| (entry.digest, entry.bid.order.clone(), entry.spec.clone())).collect()
@@ -274,7 +285,7 @@ impl Quotes {
             (book.best(bid, spec, now, MAX_BETTER + 1), book.maker(&own)?.points)
         };
         let rivals: Vec<Quote> = rivals.into_iter().filter(|r| r.offer.order.provider != own).collect();
-        let list = live.signed.order.rate(spec.units)?;
+        let list = live.signed.order.rate_for(spec)?;
         // What was said once is said again.
         let rate = self.rate(&id).unwrap_or_else(|| {
             rate_against(list, self.config.discount_percent, rivals.first().map(|rival| rival.rate))

@@ -13,6 +13,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod abuse;
 mod addresses;
 mod attested;
 mod audit;
@@ -40,6 +41,7 @@ mod reason;
 mod reclaims;
 mod records;
 mod snapshot;
+mod speed;
 mod sublets;
 mod uptime;
 mod usage;
@@ -54,6 +56,7 @@ use redb::{ReadableTable as _, TableDefinition, WriteTransaction};
 use serde::{Serialize, de::DeserializeOwned};
 use sublet_chain::Cursor;
 
+pub use self::abuse::{BlockedAccount, HeldEndpoint, Holding, Tenancy};
 pub use self::addresses::{
     HostedFunction, HostedRoute, IngressSlot, PublicAddress, Registration, ServiceReplica,
 };
@@ -82,6 +85,7 @@ pub use self::ports::{GivenTicket, OpenPorts, PublicWay, Publication};
 pub use self::reason::DeclineReason;
 pub use self::reclaims::Reclaimable;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
+pub use self::speed::SpeedCheck;
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::{UptimeHistory, WeightedTime};
 pub use self::usage::{UsageAnchor, UsageLog, UsageTables};

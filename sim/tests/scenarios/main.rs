@@ -1,12 +1,14 @@
 //! Scripted histories. Every invariant is checked during each. They need a process each, so run them with nextest.
 #![allow(clippy::unwrap_used)]
 
+mod abuse;
 mod addresses;
 mod applications;
 mod chain_facts;
 mod confidential;
 mod contexts;
 mod credentials;
+mod earnings;
 mod failover;
 mod freeloaders;
 mod functions;
@@ -16,6 +18,7 @@ mod interruptions;
 mod jobs;
 mod ledger;
 mod losses;
+mod maintenance;
 mod midnight;
 mod migration;
 mod paying_ahead;
@@ -25,6 +28,7 @@ mod power;
 mod pricing;
 mod providing;
 mod quotes;
+mod rate_cards;
 mod released;
 mod releases;
 mod renewals_without_gas;
@@ -35,6 +39,7 @@ mod resting;
 mod sales;
 mod scaling;
 mod shared_nets;
+mod speed;
 mod storage;
 mod timetables;
 mod usage;

@@ -57,6 +57,7 @@ mod revive;
 mod rpc;
 mod sales;
 mod scale;
+mod selling;
 mod support;
 mod surface;
 mod tokens;

@@ -102,12 +102,14 @@ impl Code {
 impl FromStr for Code {
     type Err = CodeError;
 
-    /// Ignores whitespace, line breaks and quotes.
+    /// Ignores whitespace, line breaks, quotes, and the sentence that `context invite` prints before the code.
     fn from_str(text: &str) -> Result<Self, CodeError> {
         let text: String = text.chars().filter(|c| !c.is_whitespace() && !WRAPPING.contains(c)).collect();
-        let (version, digits) =
-            text.strip_prefix(PREFIX).and_then(|rest| rest.split_once('_')).ok_or(CodeError::NoCode)?;
-        let version: u32 = version.parse().map_err(|_| CodeError::NoCode)?;
+        let mut starts = text.match_indices(PREFIX).filter_map(|(at, _)| {
+            let (version, digits) = text.get(at + PREFIX.len()..)?.split_once('_')?;
+            Some((version.parse::<u32>().ok()?, digits))
+        });
+        let (version, digits) = starts.next().ok_or(CodeError::NoCode)?;
         if version != VERSION {
             return Err(CodeError::Version(version));
         }
@@ -160,6 +162,13 @@ mod tests {
         let mut code = Code::new(B256::repeat_byte(1), B256::repeat_byte(2), Zeroizing::new([3; 32]));
         code.addresses.push(vec![4, 192, 0, 2, 7, 6, 15, 161]);
         code
+    }
+
+    #[test]
+    fn the_sentence_before_a_code_may_be_pasted_too() {
+        let pasted =
+            format!("on the other computer, run `sublet context add NAME` with:\n{}\n", sample().encode());
+        assert_eq!(pasted.parse(), Ok(sample()));
     }
 
     fn codes() -> impl Strategy<Value = Code> {

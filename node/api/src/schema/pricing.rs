@@ -54,3 +54,16 @@ pub struct OfferPolicy {
     #[serde(default)]
     pub when_idle: bool,
 }
+
+/// The prices of a rate card, in base units a second.
+#[derive(JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Rates {
+    /// Of one vCPU.
+    pub vcpu: Amount,
+    /// Of one GiB of memory.
+    pub memory_gib: Amount,
+    /// Of one GiB of disk.
+    pub disk_gib: Amount,
+}

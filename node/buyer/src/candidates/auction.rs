@@ -162,7 +162,7 @@ impl Candidates {
         }
         let malformed = |e: &dyn std::fmt::Display| Decline::new(DeclineCode::Malformed, e.to_string());
         offer.order.check().map_err(|e| malformed(&e))?;
-        if rate == 0 || offer.order.rate(purchase.spec.units).is_none_or(|list| rate > list) {
+        if rate == 0 || offer.order.rate_for(&purchase.spec).is_none_or(|list| rate > list) {
             return no(DeclineCode::Malformed, "the rate is 0 or above the offer's price");
         }
         let provider = offer.order.provider;

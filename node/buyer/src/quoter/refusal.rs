@@ -43,11 +43,12 @@ pub(super) fn no_bond(bond: u128) -> Refusal {
 
 /// The cheapest machine is above the limit.
 pub(super) fn too_dear(request: &QuoteRequest, offers: &[Listing], cheapest: u64, limit: u64) -> Refusal {
-    let later = if taken(request, offers).any(|offer| offer.terms.price_per_second <= limit) {
-        ", or wait for a cheaper offer that is taken or outside its hours now"
-    } else {
-        ""
-    };
+    let later =
+        if taken(request, offers).any(|offer| offer.terms.sized(&request.unit).price_per_second <= limit) {
+            ", or wait for a cheaper offer that is taken or outside its hours now"
+        } else {
+            ""
+        };
     RefusalKind::Price.with(format!(
         "the cheapest offer that fits asks {}, you pay at most {}: raise --max-rate{later}",
         format_hourly(cheapest),
@@ -127,7 +128,8 @@ fn remedy(criterion: Criterion, request: &QuoteRequest, live: &[&Listing]) -> Re
         Criterion::Size => {
             let wanted = fit::size(request);
             let sizes = near.iter().map(|Listing { terms, .. }| {
-                terms.unit.checked_mul(units::available(terms.units, &terms.traits)).unwrap_or(terms.unit)
+                let joined = terms.unit.checked_mul(units::available(terms.units, &terms.traits));
+                joined.unwrap_or_default().at_least(&terms.largest_unit())
             });
             let largest = sizes.max_by_key(|size| (size.gpus.min(wanted.gpus), size.memory_mib, size.vcpus));
             let there = largest.map(|size| describe(&size)).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Commands that call the running node through the typed client.
 
 pub(crate) mod about;
+mod abuse;
 pub(crate) mod address;
 pub(crate) mod audit;
 pub(crate) mod bid;
@@ -13,8 +14,10 @@ pub(crate) mod contexts;
 pub(crate) mod copy;
 pub(crate) mod credential;
 mod default_image;
+mod demand;
 pub(crate) mod deploy;
 pub(crate) mod dollars;
+mod earnings;
 pub(crate) mod ending;
 pub(crate) mod events;
 pub(crate) mod everyday;
@@ -27,6 +30,7 @@ pub(crate) mod lease;
 pub(crate) mod leases;
 pub(crate) mod logs;
 pub(crate) mod machine;
+mod maintenance;
 mod market_price;
 pub(crate) mod mcp;
 pub(crate) mod migrate;
@@ -47,6 +51,7 @@ pub(crate) mod price_limit;
 pub(crate) mod provider;
 mod provider_record;
 pub(crate) mod quote;
+pub(crate) mod rate_card;
 pub(crate) mod reach;
 mod reclaim;
 pub(crate) mod rent;

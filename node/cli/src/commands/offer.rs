@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, builder::ArgPredicate};
-use sublet_api::{pricing::OfferRequest, types::TrialInfo};
+use sublet_api::{client::ApiClient, pricing::OfferRequest, types::TrialInfo};
 use sublet_market::{OfferTerms, interruptible, offer_policy::OfferPolicy, sla::SlaTerms, storage};
 
 use super::{
@@ -11,6 +11,7 @@ use super::{
     offer_policy::{self, Asked, PolicyArgs},
     offer_text::{details, summary},
     offers::{Which, earns, whole},
+    rate_card::{self, RateArgs},
 };
 use crate::{
     ask::despite,
@@ -23,7 +24,8 @@ use crate::{
 pub(crate) enum Offer {
     /// Offer this node's capacity for sale.
     ///
-    /// The offer is renewed until you cancel it.
+    /// The offer is renewed until you cancel it. With --vcpu-price, --memory-price and --disk-price it sells any size, and its
+    /// unit is the smallest machine.
     Post(Box<Post>),
     /// List the live offers in this node's order book.
     #[command(visible_alias = "ls")]
@@ -55,22 +57,25 @@ pub(crate) enum Offer {
 pub(crate) struct Post {
     #[command(flatten)]
     unit: UnitArgs,
-    /// Number of units for sale.
-    #[arg(long, default_value = "1", value_parser = values::units)]
-    #[arg(value_name = "N", help_heading = "Machine")]
-    units: u32,
+    /// Number of units for sale; by default 1, and with a rate card as many as fit.
+    #[arg(long, value_parser = values::units, value_name = "N", help_heading = "Machine")]
+    units: Option<u32>,
     /// Sell this much backup storage instead of machines, such as 500GiB.
     ///
     /// A unit is then one GiB, and the defaults are a bond of 1d and leases of up to 366d.
     #[arg(long, value_parser = values::disk, value_name = "SIZE", help_heading = "Storage")]
     #[arg(conflicts_with_all = ["vcpus", "memory", "disk", "gpus", "disk_iops", "net_mbps", "units", "uptime"])]
+    #[arg(conflicts_with_all = rate_card::FLAGS)]
     storage: Option<u32>,
     /// Price of one unit, for example 0.0025/s, 9/h or 0.01/month.
     ///
     /// A price in dollars, such as 0.05USD/h, follows the market's price feed. `auto` follows utilisation and recent
     /// trades between --floor and --ceiling.
     #[arg(long, value_parser = offer_policy::asked, value_name = "PRICE", help_heading = "Price and funds")]
-    price: Asked,
+    #[arg(required_unless_present_any = rate_card::FLAGS, conflicts_with_all = rate_card::FLAGS)]
+    price: Option<Asked>,
+    #[command(flatten)]
+    rates: RateArgs,
     #[command(flatten)]
     policy: PolicyArgs,
     /// Reserve the right to take machines back after this notice, from 1m to 1d.
@@ -118,14 +123,23 @@ fn notice(text: &str) -> anyhow::Result<u32> {
 }
 
 impl Post {
-    fn request(mut self) -> anyhow::Result<OfferRequest> {
+    async fn request(mut self, client: &ApiClient) -> anyhow::Result<OfferRequest> {
         let mut policy = OfferPolicy::default();
-        let price_per_second = self.policy.apply(Some(self.price), &mut policy)?.unwrap_or_default();
+        let mut price_per_second = self.policy.apply(self.price, &mut policy)?.unwrap_or_default();
+        if let Some(prices) = self.rates.complete(None)? {
+            let unit = self.unit.resources();
+            let rates;
+            (rates, price_per_second, policy.price) = rate_card::resolve(prices, &unit)?;
+            self.traits.push(rates.to_trait());
+            if self.units.is_none() {
+                self.units = Some(client.selling().await?.capacity.units_of(&unit).max(1));
+            }
+        }
         self.traits.extend(self.interruptible.map(|notice| format!("{}={notice}s", interruptible::TRAIT)));
         self.traits.extend(self.storage.map(|_| storage::TRAIT.to_owned()));
         let terms = OfferTerms {
             unit: if self.storage.is_some() { storage::UNIT } else { self.unit.resources() },
-            units: self.storage.unwrap_or(self.units),
+            units: self.storage.or(self.units).unwrap_or(1),
             price_per_second,
             bond_seconds: self.bond,
             min_duration: self.min_duration,
@@ -146,8 +160,9 @@ impl Offer {
                     crate::offline::doctor::before_offer(context).await?;
                 }
                 let client = context.client()?;
+                let params = context.deployment()?.params;
                 let yes = post.yes;
-                let request = post.request()?;
+                let request = post.request(&client).await?;
                 let OfferTerms { unit, price_per_second, .. } = request.terms;
                 let rule = request.policy.as_ref().and_then(|policy| policy.price);
                 despite(&market_price::of_offer(&client, &unit, Some(price_per_second), rule).await?, yes)?;
@@ -155,9 +170,9 @@ impl Offer {
                 super::trial_boot::wait(&client, &offer.series).await?;
                 context.output.print(&offer, |offer| {
                     format!(
-                        "offered {}: {} a month with all units leased; series {}{}",
+                        "offered {}: {} a month after the fee, with all units leased; series {}{}",
                         summary(&offer.terms),
-                        earns(offer),
+                        earns(offer, &params),
                         offer.series,
                         details(offer)
                     )

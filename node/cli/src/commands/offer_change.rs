@@ -3,12 +3,14 @@
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use sublet_api::pricing::OfferChange;
+use sublet_market::rate_card::Rates;
 
 use super::{
     dollars, market_price,
     offer_policy::{self, Asked, PolicyArgs},
     offer_text::{details, summary},
     offers::whole,
+    rate_card::{self, RateArgs},
 };
 use crate::{ask::despite, context::Context, values};
 
@@ -16,14 +18,17 @@ use crate::{ask::despite, context::Context, values};
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("changes").required(true).multiple(true).args([
     "price", "units", "always", "floor", "ceiling", "timetable", "time_zone", "when_idle",
-])))]
+]).args(rate_card::FLAGS)))]
 pub(crate) struct Change {
     /// The offer's series or its prefix, as shown by `sublet offer list`.
     #[arg(value_parser = values::series)]
     series: String,
-    /// Price of one unit, for example 9/h, 0.05USD/h or auto.
+    /// Price of one unit, for example 9/h, 0.05USD/h or auto. A rate card's prices change in proportion.
     #[arg(long, value_parser = offer_policy::asked, value_name = "PRICE", help_heading = "Price and funds")]
+    #[arg(conflicts_with_all = rate_card::FLAGS)]
     price: Option<Asked>,
+    #[command(flatten)]
+    rates: RateArgs,
     /// Number of units for sale.
     #[arg(long, value_parser = values::units, value_name = "N", help_heading = "Machine")]
     units: Option<u32>,
@@ -43,6 +48,9 @@ impl Change {
         let series = whole(&client, self.series, true).await?;
         let own = client.full_offers().await?.into_iter().find(|offer| offer.mine && offer.series == series);
         let unit = own.as_ref().map(|offer| offer.terms.unit);
+        let rates = own.as_ref().and_then(|it| {
+            Some(Rates::of(&it.terms.traits)?.scaled_to(&it.terms.unit, it.terms.price_per_second))
+        });
         let before = own.and_then(|offer| offer.extras.policy).unwrap_or_default();
         let mut policy = before.clone();
         if self.always {
@@ -51,6 +59,14 @@ impl Change {
         let mut body = OfferChange::default();
         body.units = self.units;
         body.price_per_second = self.policy.apply(self.price, &mut policy)?;
+        // Prices that a rule sets are not repeated as fixed ones.
+        if let Some((prices, unit)) = self.rates.complete(rates.filter(|_| before.price.is_none()))?.zip(unit)
+        {
+            let (rates, price, rule) = rate_card::resolve(prices, &unit)?;
+            body.rates = Some(rates);
+            body.price_per_second = rule.is_none().then_some(price);
+            policy.price = rule;
+        }
         let rule = policy.price.filter(|rule| before.price != Some(*rule));
         if let Some(unit) = unit {
             despite(&market_price::of_offer(&client, &unit, body.price_per_second, rule).await?, self.yes)?;

@@ -7,7 +7,7 @@ use sublet_market::{
     storage,
 };
 
-use super::{dollars, offer_policy};
+use super::{dollars, offer_policy, rate_card::describe_card};
 use crate::values::describe;
 
 /// What is offered, at which price.
@@ -23,13 +23,12 @@ pub(super) fn summary(&OfferTerms { unit, units, price_per_second: price, .. }: 
     format!("{units} × ({}) at {}{}", describe(&unit), format_hourly(price), beside(3_600))
 }
 
-/// Further lines about an offer's policy, if it has one.
-pub(super) fn details(FullOffer { extras, .. }: &FullOffer) -> String {
+/// Further lines about an offer's rate card and policy, if it has them.
+pub(super) fn details(FullOffer { base, extras, .. }: &FullOffer) -> String {
     let paused = extras.paused.iter().map(|why| format!("paused: {why}"));
-    extras
-        .policy
-        .iter()
-        .map(offer_policy::describe)
+    describe_card(&base.terms)
+        .into_iter()
+        .chain(extras.policy.iter().map(offer_policy::describe))
         .chain(paused)
         .flat_map(|line| ["\n  ".to_owned(), line])
         .collect()

@@ -233,11 +233,12 @@ fn footnotes(offers: &[FullOffer]) -> String {
     })
 }
 
-/// What a provider earns at most by an offer, all units leased.
-pub(crate) fn earns(offer: &FullOffer) -> String {
+/// What a provider earns at most by an offer, all units leased, after the Market's fee.
+pub(crate) fn earns(offer: &FullOffer, params: &sublet_market::lease::Params) -> String {
     let timetable = offer.extras.policy.as_ref().and_then(|policy| policy.timetable.as_ref());
     let seconds = timetable.map_or(SECONDS_PER_MONTH, |table| table.open_part_of(SECONDS_PER_MONTH));
-    let a_month = u128::from(offer.terms.price_per_second) * seconds;
+    let price = if offer.terms.burn { 0 } else { offer.terms.price_per_second };
+    let a_month = u128::from(price - params.fee_per_second(price)) * seconds;
     format_about(a_month.saturating_mul(u128::from(offer.terms.units)))
 }
 

@@ -28,6 +28,10 @@ pub(crate) enum Provider {
     ///
     /// Checks programs, images, KVM, isolation and GPUs. Needs no running node.
     Check,
+    /// Show recent bids by size and price: won, lost on price, or unfit and why.
+    ///
+    /// Ends with the one change that would have earned most.
+    Demand(super::demand::Demand),
     /// Stop selling, and empty this host for maintenance.
     ///
     /// Buyers who have allowed it migrate their machines to other providers. The others get a maintenance notice, and wait as long
@@ -42,8 +46,32 @@ pub(crate) enum Provider {
     ///
     /// The notice goes on chain at once. When it has run out, the node closes the lease and removes the machine.
     Reclaim(super::reclaim::Reclaim),
-    /// Sell again after `drain`.
+    /// Announce maintenance ahead, so that buyers move in time or wait for their machines.
+    #[command(subcommand)]
+    Maintenance(super::maintenance::Maintenance),
+    /// Sell again after `drain`, or end a maintenance window early.
     Resume,
+    /// Show the net earnings of a month or a period, and how they add up to the change in the balance.
+    ///
+    /// Also shows the gas of all of this node's transactions, and with [provider.power] in node.toml the profit.
+    Earnings(super::earnings::Options),
+    /// Find the lease behind a complaint.
+    ///
+    /// Give a port, name or address of this host, or the address that one of its machines contacted. Both directions are searched.
+    Who(super::abuse::Who),
+    /// Sell nothing more to an account.
+    ///
+    /// It gets no new lease, revival, arriving migration, storage, gateway route or function here. Its running leases and its
+    /// reservations go on: `sublet lease isolate` cuts a machine off.
+    Block(super::abuse::Block),
+    /// Lift a block.
+    Unblock {
+        /// The account's whole address, or the lease by which it was blocked.
+        #[arg(value_name = "ACCOUNT|LEASE")]
+        who: String,
+    },
+    /// List the blocked accounts.
+    Blocks,
     /// Plan and audit an AWS account whose instances are sold.
     #[command(subcommand)]
     Aws(crate::offline::aws::AwsCommand),
@@ -57,12 +85,19 @@ impl Provider {
         match self {
             Self::Show { provider } => provider_record::show(context, &provider).await,
             Self::Check => host::check(context).await,
+            Self::Demand(demand) => demand.run(context).await,
             Self::Drain { wait } => drain(context, wait).await,
             Self::Reclaim(reclaim) => reclaim.run(context).await,
+            Self::Maintenance(command) => command.run(context).await,
             Self::Resume => {
                 let drain = context.client()?.stop_drain().await?;
                 context.output.print(&drain, |_| "this host sells again".to_owned())
             }
+            Self::Earnings(options) => options.run(context).await,
+            Self::Who(who) => who.run(context).await,
+            Self::Block(block) => block.run(context).await,
+            Self::Unblock { who } => super::abuse::unblock(context, &who).await,
+            Self::Blocks => super::abuse::list(context).await,
             Self::Aws(command) => Box::pin(command.run(context)).await,
             Self::Incus(command) => Box::pin(command.run(context)).await,
         }

@@ -27,7 +27,7 @@ impl Revocations {
 
 /// Fetches the keys of `did:web` issuers. A home is needed only for its `[identity]` settings.
 pub(crate) async fn web_keys(context: &Context, jwt: &str, issuers: &[Did]) -> anyhow::Result<WebKeys> {
-    let has_settings = !web_issuers(jwt).is_empty() && context.home.config().exists();
+    let has_settings = !web_issuers(jwt).is_empty() && context.home.has_node();
     let settings =
         if has_settings { Config::load(&context.home)?.identity } else { IdentityConfig::default() };
     Ok(settings.issuers().keys_for(jwt, issuers).await.map_err(|error| Refused(error.to_string()))?)

@@ -123,7 +123,7 @@ impl NetworkCommand {
 
 impl Create {
     async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let typed = if context.home.config().exists() { None } else { self.settle(context).await? };
+        let typed = if context.home.has_node() { None } else { self.settle(context).await? };
         let config = Config::load(&context.home)?;
         if !config.chain.deployment.exists() {
             self.found(context, &config, typed.clone()).await?;

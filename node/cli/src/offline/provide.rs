@@ -17,7 +17,10 @@ use clap::Args;
 use serde_json::json;
 use sublet_api::{client::ApiClient, pricing::FullOffer, types::Amount};
 use sublet_base::process;
-use sublet_daemon::{config::ProviderConfig, identity};
+use sublet_daemon::{
+    config::{Config, ProviderConfig},
+    identity,
+};
 use sublet_keys::passphrase::Passphrase;
 
 use self::{
@@ -267,7 +270,16 @@ impl Provide {
         typed: Option<Passphrase>,
     ) -> anyhow::Result<Plan> {
         note("asking the market for its prices…");
-        let client = trading_client(context, &self.start(context, typed).await?)?;
+        let node = match self.start(context, typed.clone()).await {
+            // The flags may be what mends a provider's settings, as `--accel tcg` does.
+            Err(error) if draft.is_changed() && Config::load(&context.home)?.provider.is_some() => {
+                note!("note: {error:#}; so the new settings are saved now");
+                draft.save()?;
+                self.start(context, typed).await
+            }
+            started => started,
+        };
+        let client = trading_client(context, &node?)?;
         let status = up::hear_offers(&client).await?;
         if status.peers.is_empty() {
             note!(

@@ -180,7 +180,7 @@ impl Contexts {
     /// variable does not break the commands of scripts and services for that node.
     pub(crate) fn of_variable(&self, value: Option<String>, is_home_typed: bool) -> Option<String> {
         let is_meant =
-            |name: &String| name == LOCAL || self.has(name) || !is_home_typed || !self.0.config().exists();
+            |name: &String| name == LOCAL || self.has(name) || !is_home_typed || !self.0.has_node();
         value.filter(|name| !name.is_empty()).filter(is_meant)
     }
 

@@ -14,9 +14,12 @@ use sublet_market::amount::ctk;
 use sublet_provider::{PolicySettings, ProviderSettings, TrialBootSettings};
 
 use super::{
-    GeneratedOffersConfig, IdleConfig, MarketConfig, PriceFeedConfig, human,
+    GeneratedOffersConfig, IdleConfig, MarketConfig, PriceFeedConfig,
+    abuse::{HistoryConfig, NewcomersConfig},
+    human,
     ingress::IngressConfig,
     overflow::OverflowConfig,
+    power::PowerConfig,
     problem::{HOUR, LONGEST, MINUTE, Problem, SECOND, number, time, wrong},
     storage::StorageConfig,
 };
@@ -94,12 +97,19 @@ pub struct ProviderConfig {
     pub aws_sev_snp: bool,
     /// When the host counts as idle, for offers posted with `--when-idle`. See `docs/providing/pricing.md`.
     pub idle: IdleConfig,
+    /// What is kept to find the lease behind a complaint. See `docs/providing/abuse.md`.
+    pub history: HistoryConfig,
+    /// What buyers without a history here may lease. See `docs/providing/abuse.md`.
+    pub newcomers: NewcomersConfig,
     /// The prices of the offers that `[provider.aws.selling]` generates. See `docs/providing/pricing.md`.
     pub generated_offers: GeneratedOffersConfig,
     /// Public ports and names for machines whose buyers request them. See `docs/providing/linux-host.md`.
     pub ingress: Option<IngressConfig>,
     /// Resells other providers' machines once this host is full. See `docs/providing/linux-host.md`.
     pub overflow: Option<OverflowConfig>,
+    /// What the host's electricity costs, for the profit in `sublet provider earnings`. See
+    /// `docs/providing/earnings.md`.
+    pub power: Option<PowerConfig>,
     /// Where sold storage is kept. With this section, a provider needs no backend for machines. See
     /// `docs/workloads/storage.md`.
     pub storage: Option<StorageConfig>,
@@ -143,9 +153,12 @@ impl Default for ProviderConfig {
             warm_starts: 6,
             aws_sev_snp: false,
             idle: IdleConfig::default(),
+            history: HistoryConfig::default(),
+            newcomers: NewcomersConfig::default(),
             generated_offers: GeneratedOffersConfig::default(),
             ingress: None,
             overflow: None,
+            power: None,
             storage: None,
             spot_host: None,
             hypervisor: None,
@@ -199,6 +212,9 @@ impl ProviderConfig {
         time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, LONGEST, HOUR)?;
         time("provider.maintenance", self.maintenance, Duration::ZERO, HOUR, 600 * SECOND)?;
         self.idle.check()?;
+        self.history.check()?;
+        self.newcomers.check()?;
+        self.power.as_ref().map_or(Ok(()), PowerConfig::check)?;
         self.generated_offers.check()?;
         self.ingress.as_ref().map_or(Ok(()), IngressConfig::check)?;
         self.overflow.as_ref().map_or(Ok(()), OverflowConfig::check)?;
@@ -238,6 +254,8 @@ impl ProviderConfig {
             claim_at_least: self.claim_at_least,
             backoff: self.backoff,
             min_buyer_points: self.min_buyer_points,
+            newcomers: self.newcomers.settings(),
+            history: self.history.settings(),
             unknown_buyers_percent: self.unknown_buyers_percent,
             settle_for_unknown: self.settle_for_unknown,
             trials: self.trials,

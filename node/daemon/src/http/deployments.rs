@@ -209,7 +209,8 @@ fn new_machines(template: &Template, changes: &[Change], groups: &[Planned]) -> 
             |text| format!("user data of {} lines", text.lines().count()),
         );
         let offers = planned.offers.iter().map(|quote| {
-            let offer = &quote.offer.order;
+            let offer =
+                quote.offer.order.terms().sized(&sublet_buyer::units::part(&machine.unit, planned.units));
             (quote.rate, delivered(&offer.unit, planned.units, &offer.traits))
         });
         let gets =

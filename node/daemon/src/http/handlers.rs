@@ -4,7 +4,7 @@ use axum::{Json, extract::DefaultBodyLimit};
 use sublet_api::endpoints as api;
 
 use super::{
-    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, allowances, applications, bids, bills, book,
+    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, abuse, addresses, allowances, applications, bids, bills, book,
     conditions, credentials, deployments, drain, end_cost, error::ApiError, functions, grants, health, jobs,
     lease_total, leases, machine, nets, offers, openapi, operations, peers, ports, programs, providers,
     reach, routes::Routes, status, store, terminal, tunnel, usage, volumes, wallet, workloads,
@@ -17,7 +17,9 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(of_money())
         .merge(super::chain::routes())
         .merge(super::confidential::routes())
+        .merge(super::maintenance::routes())
         .merge(super::payments::routes())
+        .merge(super::proposal::routes())
         .merge(super::rented::routes())
         .merge(super::reservations::routes())
         .merge(of_market())
@@ -88,6 +90,7 @@ fn of_money() -> Routes<ApiState> {
         .serve(api::bill(), bills::show)
         .serve(api::bill_csv(), bills::csv)
         .serve(api::bill_focus(), bills::focus)
+        .serve(api::earnings(), bills::earnings)
         .serve(api::budget(), bills::budget)
         .serve(api::set_budget(), bills::set_budget)
         .serve(api::anchor_usage(), usage::anchor)
@@ -107,6 +110,11 @@ fn of_market() -> Routes<ApiState> {
         .serve(api::cancel_offer(), offers::cancel)
         .serve(api::try_offer(), offers::try_one)
         .serve(api::selling(), offers::selling)
+        .serve(api::demand(), super::demand::show)
+        .serve(api::who(), abuse::who)
+        .serve(api::blocks(), abuse::list)
+        .serve(api::block_account(), abuse::block)
+        .serve(api::unblock_account(), abuse::unblock)
         .serve(api::drain(), drain::show)
         .serve(api::start_drain(), drain::begin)
         .serve(api::stop_drain(), drain::end)

@@ -327,9 +327,7 @@ fn info_of(
     let warning = match purchase {
         Some(purchase) => warning(records, &lease, purchase),
         None => providers_warning(promise.as_ref(), *is_reclaiming)
-            .or_else(|| {
-                promise.as_ref().and_then(|_| notices::own_window(records.store, &lease, records.now))
-            })
+            .or_else(|| promise.as_ref().and(notices::own_window(records.store, &lease, records.now)))
             .filter(|_| lease.end.is_none()),
     };
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
@@ -395,10 +393,18 @@ fn open_ports(purchase: Option<&Purchase>, promise: Option<&Promise>) -> (Vec<u1
 }
 
 /// What a provider should know of a lease that has not ended.
-fn providers_warning(promise: Option<&Promise>, is_reclaiming: bool) -> Option<String> {
+fn providers_warning(
+    records: &Records<'_>,
+    lease: &ChainLease,
+    promise: Option<&Promise>,
+    is_reclaiming: bool,
+) -> Option<String> {
+    let window = promise.and_then(|_| notices::own_window(records.store, lease, records.now));
     let isolated = promise.is_some_and(|promise| promise.ports.isolated).then_some(notices::ISOLATING);
-    let warnings: Vec<&str> =
-        [is_reclaiming.then_some(notices::RECLAIMING), isolated].into_iter().flatten().collect();
+    let warnings: Vec<&str> = [is_reclaiming.then_some(notices::RECLAIMING), isolated, window.as_deref()]
+        .into_iter()
+        .flatten()
+        .collect();
     (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 

@@ -3,6 +3,7 @@
 //! Other users of the machine can reach the port, and must not reach the wallet: `access` says who may ask what. The
 //! address is written to the home, so that no port has to be chosen. The console's files are served beside it.
 
+mod abuse;
 mod access;
 mod addresses;
 mod allowances;
@@ -17,6 +18,7 @@ mod conditions;
 mod confidential;
 mod control;
 mod credentials;
+mod demand;
 mod deployments;
 mod drain;
 pub mod end_cost;
@@ -36,6 +38,7 @@ pub mod leases;
 mod legacy;
 pub mod listener;
 mod machine;
+mod maintenance;
 mod nets;
 mod offers;
 mod once;
@@ -46,6 +49,7 @@ mod payments;
 mod peers;
 mod ports;
 mod programs;
+mod proposal;
 mod providers;
 mod reach;
 #[cfg(test)]

@@ -65,6 +65,7 @@ fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
         ("OfferInfo", sublet_api::pricing::OfferExtras::json_schema(schemas)),
         ("PostOffer", sublet_api::pricing::OfferRequestExtras::json_schema(schemas)),
         ("ChangeOffer", sublet_api::pricing::OfferRequestExtras::json_schema(schemas)),
+        ("ChangeOffer", sublet_api::pricing::OfferChangeExtras::json_schema(schemas)),
         ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
         ("Points", extras::PointsExtras::json_schema(schemas)),
         ("PostBid", extras::PostBidExtras::json_schema(schemas)),

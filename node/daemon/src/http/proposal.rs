@@ -100,7 +100,7 @@ async fn market(state: &ApiState) -> MarketRates {
     let own = core.account.maker();
     let offers: Vec<_> = {
         let book = core.book.lock();
-        let others = book.offers().map(|(_, signed)| &signed.order).filter(|offer| offer.provider != own);
+        let others = book.offers().map(|(_, signed)| signed.order).filter(|offer| offer.provider != own);
         others.filter(|offer| offer.units > 0).map(|offer| (offer.provider, offer.terms())).collect()
     };
     let mut trades = core.prices.trades();

@@ -3,7 +3,13 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use sublet_buyer::{BidCosts, NewBid, hooks::Managed, rebid::like, require_terms, successor::{fits, unit_to_ask}};
+use sublet_buyer::{
+    BidCosts, NewBid,
+    hooks::Managed,
+    rebid::like,
+    require_terms,
+    successor::{fits, unit_to_ask},
+};
 use sublet_core::EngineError;
 use sublet_market::{
     Explanation, Traits,

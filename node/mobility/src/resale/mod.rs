@@ -104,7 +104,7 @@ fn sold_on(own: &OfferTerms, counterparty: &Offer, settings: &ResaleSettings) ->
     let terms = OfferTerms {
         unit: own.unit,
         units: 1,
-        price_per_second: settings.price(counterparty.price_per_second),
+        price_per_second: settings.price(counterparty.terms().sized(&own.unit).price_per_second),
         bond_seconds: counterparty.bond_seconds,
         min_duration,
         max_duration,

@@ -73,6 +73,7 @@ impl Offers {
             self.core.store.update(&series.to_be_bytes(), change)?;
         } else if units > 0 {
             let template = OfferTemplate { ware: true, ..OfferTemplate::new(series, terms, policy) };
+            self.capacity.check_size(&template.terms).await?;
             self.check_template(&template).await?;
             self.core.store.put(&template)?;
         } else {

@@ -209,7 +209,7 @@ impl Receipts {
         log: &mut UsageLog,
     ) -> Observed {
         let now = self.core.now();
-        let sold = purchase.and_then(|purchase| purchase.offer.as_ref()).map(|offer| offer.order.unit.vcpus);
+        let sold = purchase.and_then(Purchase::sold_unit).map(|unit| unit.vcpus);
         let units = purchase.map_or(1, |purchase| purchase.spec.units);
         Observed {
             now,

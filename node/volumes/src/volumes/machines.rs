@@ -65,11 +65,8 @@ pub(super) fn all(store: &Store, volumes: &[Volume]) -> Result<Vec<Machine>, Sto
         if mounts.is_empty() && !volumes.iter().any(holds) {
             continue;
         }
-        let disk_gib = purchase
-            .offer
-            .as_ref()
-            .filter(|_| !purchase.adopted)
-            .map_or(UNKNOWN_DISK_GIB, |offer| offer.order.unit.disk_gib);
+        let disk_gib =
+            purchase.sold_unit().filter(|_| !purchase.adopted).map_or(UNKNOWN_DISK_GIB, |unit| unit.disk_gib);
         let lease = store.get::<ChainLease>(purchase.id.as_slice())?;
         all.push(Machine {
             lease: purchase.id,

@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 use sublet_api::{
-    contexts::{Code, ContextInfo},
+    contexts::{Code, CodeError, ContextInfo},
     types::Amount,
 };
 
@@ -28,7 +28,6 @@ use crate::{
 
 /// More than the longest code has, however it was wrapped.
 const MAX_CODE_BYTES: u64 = 64 * 1_024;
-const CODE_START: &str = "sublet1_";
 
 #[derive(Debug, Args)]
 pub(crate) struct Add {
@@ -42,7 +41,7 @@ pub(crate) struct Add {
 impl Add {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let (name, contexts) = (self.name.as_str(), context.contexts());
-        if name.starts_with(CODE_START) {
+        if name.parse::<Code>().err() != Some(CodeError::NoCode) {
             refuse!("a name of your choice comes before the code: `sublet context add home CODE`");
         }
         contexts.folder(name)?;
@@ -50,8 +49,8 @@ impl Add {
             Some(code) => code,
             None => read_code().context("cannot read the code from stdin")?,
         };
-        let info = remote::join(&contexts, name, &without_preface(&text).parse::<Code>()?).await?;
-        if !context.home.config().exists() && contexts.current()? == LOCAL {
+        let info = remote::join(&contexts, name, &text.parse::<Code>()?).await?;
+        if !context.home.has_node() && contexts.current()? == LOCAL {
             contexts.set_current(name)?;
         }
         let added = Known::of(context, name, &contexts.current()?);
@@ -66,11 +65,6 @@ impl Add {
             format!("added the context {name}, with {}; {next}", rights(&info))
         })
     }
-}
-
-/// People paste the sentence that `context invite` prints before the code, too.
-fn without_preface(text: &str) -> &str {
-    text.find(CODE_START).map_or(text, |start| &text[start..])
 }
 
 fn read_code() -> io::Result<String> {
@@ -117,7 +111,7 @@ fn selected(context: &Context, named: Option<&str>) -> anyhow::Result<String> {
 
 pub(super) fn list(context: &Context, named: Option<&str>) -> anyhow::Result<()> {
     let current = selected(context, named)?;
-    let local = context.home.config().exists().then(|| LOCAL.to_owned());
+    let local = context.home.has_node().then(|| LOCAL.to_owned());
     let half_made =
         Summary::all(context).into_iter().map(|it| it.name).filter(|it| !context.contexts().has(it));
     let names = local.into_iter().chain(context.contexts().names()).chain(half_made);
@@ -209,7 +203,7 @@ pub(super) async fn remove(context: &Context, name: &str) -> anyhow::Result<()> 
     let was_current = contexts.current().is_ok_and(|current| current == name);
     contexts.remove(name)?;
     context.output.print(&json!({ "removed": name, "ended_at_node": problem.is_none() }), |_| {
-        let now = match (was_current, context.home.config().exists()) {
+        let now = match (was_current, context.home.has_node()) {
             (true, true) => "; commands now use this home's own node",
             (true, false) => "; no context is current now",
             (false, _) => "",

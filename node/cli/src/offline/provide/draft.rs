@@ -72,7 +72,10 @@ impl Draft {
             return Ok(());
         }
         let now = text_file::read(&self.home.config(), text_file::USUAL_LIMIT)?;
-        anyhow::ensure!(now == self.before, "node.toml has changed meanwhile: run the command again");
+        anyhow::ensure!(
+            now == self.before || now == self.text,
+            "node.toml has changed meanwhile: run the command again"
+        );
         Ok(write_atomic(&self.home.config(), &self.text, 0o600)?)
     }
 

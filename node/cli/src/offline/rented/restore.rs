@@ -169,7 +169,7 @@ impl Restore {
         let restored = Home::new(std::path::absolute(rental.folder_of(old).join("restored"))?);
         if old.is_emptied {
             return Ok(Source::Nothing);
-        } else if restored.config().exists() {
+        } else if restored.has_node() {
             return Ok(Source::Backup(restored));
         }
         // What follows cannot be undone, so one lost connection does not decide it.

@@ -44,7 +44,7 @@ impl Tracker<'_> {
         }
         let image = new.machine.image.clone();
         // The machine has the unit that was sold, which may be larger than the one that was asked for.
-        let sold_gib = purchase.offer.as_ref().map_or(0, |offer| offer.order.unit.disk_gib);
+        let sold_gib = purchase.sold_unit().map_or(0, |unit| unit.disk_gib);
         new.terms.unit.disk_gib = new.terms.unit.disk_gib.max(sold_gib);
         let question = Inquiry::Image { lease: id };
         let (state, build, published) = tokio::join!(
