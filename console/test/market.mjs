@@ -38,6 +38,39 @@ export const offers = [
     await page.getByText('No offer matches').waitFor();
     await page.close();
   }],
+
+  ['fake offers with speeds are sorted by speed and by speed for the price, and a minimum goes into the quote', async ({ context, base, check }) => {
+    const page = await context.newPage();
+    await page.route('**/v1/offers', async (route) => {
+      const one = (await (await route.fetch()).json()).find((offer) => offer.digest && offer.unit.vcpus);
+      const figures = (single) => ({ single, all: single * 3, vcpus: 4, memory: 9000, disk: 300 });
+      const offer = (perHour, claimed, expected, ...traits) => ({
+        ...one,
+        digest: `0x${perHour}`,
+        price_per_second: String((BigInt(perHour) * 10n ** 18n) / 3600n),
+        traits: [...one.traits, ...traits],
+        speed: claimed ? { claimed: figures(claimed), expected: figures(expected), value: expected / perHour } : undefined,
+      });
+      const card = ['rates=100:20:1', 'up-to=16:65536:800'];
+      await route.fulfill({ json: [offer(1), offer(2, 300, 300, ...card), offer(3, 900, 120), offer(5, 500, 500, ...card, 'interruptible=120s')] });
+    });
+    await page.goto(`${base}/#/market`);
+    await page.getByText('4 of 4 offers').waitFor();
+    const speeds = () => page.getByTestId('offer').locator('.speed span').allInnerTexts();
+    await page.getByLabel('Sort by').selectOption('Speed');
+    assert.deepEqual(await speeds(), ['500', '300', '120 of 900', '–']);
+    await page.getByLabel('Sort by').selectOption('Speed/price');
+    assert.deepEqual(await speeds(), ['300', '500', '120 of 900', '–']);
+    await check(page, 'speeds');
+    if (process.env.ALL) await narrow(page, 'speeds', check);
+    await page.getByRole('button', { name: 'More filters' }).click();
+    await page.getByLabel('Min. speed').fill('250');
+    assert.deepEqual(await speeds(), ['300', '500']);
+    await page.getByTestId('offer').first().getByText('up to 16 vCPU · 64 GiB').waitFor();
+    const [quote] = await Promise.all([page.waitForResponse('**/v1/quotes'), page.getByRole('link', { name: 'Rent' }).first().click()]);
+    assert.deepEqual([quote.request().postDataJSON().min_speed, quote.status()], [250, 200]);
+    await page.close();
+  }],
 ];
 
 /** After web1 has ended. */

@@ -15,7 +15,7 @@ import { ending, running, terminal } from './machine.mjs';
 import { offers, records } from './market.mjs';
 import { payments } from './payments.mjs';
 import { phone } from './phone.mjs';
-import { selling } from './provider.mjs';
+import { maintaining, selling } from './provider.mjs';
 import { reservations } from './reservations.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
@@ -129,6 +129,8 @@ export const steps = [
     await check(page, 'overview');
     await picture(page, 'overview');
   }],
+
+  ...maintaining,
 
   ...running,
 

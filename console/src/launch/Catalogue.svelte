@@ -23,7 +23,7 @@
   const offers = $derived(forRent(node.offers ?? []));
 
   function lowestRate(size: Size, docker: boolean) {
-    const criteria = { size, image: docker ? 'docker' : '', pulls: docker, region: '', uptime: '', provider: '', ingress: '', duration: 3600 };
+    const criteria = { size, image: docker ? 'docker' : '', pulls: docker, region: '', uptime: '', provider: '', ingress: '', speed: 0, duration: 3600 };
     return fitting(offers, { ...criteria, interruptible: false, payable: node.voucher?.providers ?? [] })[0]?.price_per_second;
   }
 </script>

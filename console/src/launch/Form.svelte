@@ -104,6 +104,7 @@
           {#if value}<div><dt>{name}</dt><dd>{value}</dd></div>{/if}
         {/each}
         {#if order.uptime}<div><dt>{texts.uptime}</dt><dd>{t.launch.place.promise(order.uptime)}</dd></div>{/if}
+        {#if order.minSpeed}<div><dt>{t.speed.name}</dt><dd>{t.speed.atLeast(order.minSpeed)}</dd></div>{/if}
         {#if order.interruptible && !order.reserved}<div><dt>{texts.interruptions}</dt><dd>{texts.allowed}</dd></div>{/if}
       </dl>
       {#if order.reservation}

@@ -1,7 +1,8 @@
 <script lang="ts">
-  // Where a machine runs, what its provider promises, and the most that is bid for it.
+  // Where a machine runs, how fast, what its provider promises, and the most that is bid for it.
   import MapPin from '@lucide/svelte/icons/map-pin';
 
+  import { speedOf } from '../lib/cards';
   import { AMOUNT_PATTERN } from '../lib/format';
   import { values } from '../lib/market';
   import { node } from '../lib/node.svelte';
@@ -27,6 +28,7 @@
     }));
   }
   const regions = $derived(options('region').map((one) => ({ ...one, text: one.value || t.launch.place.anywhere })));
+  const fastest = $derived(fitting(order.offers, { ...order.criteria, speed: 0 }).reduce((best, offer) => Math.max(best, speedOf(offer)), 0));
   const promises = $derived(options('uptime').map((one) => ({ ...one, text: one.value ? t.launch.place.promise(one.value) : t.launch.place.noPromise })));
 </script>
 
@@ -51,6 +53,11 @@
     </label>
     <p class="soft"><small>{order.mayBeInterruptible ? t.launch.place.interruptibleHint : t.launch.place.notForOperators}</small></p>
   </div>
+  <label>
+    {t.speed.minimum}
+    <input class="short" type="number" min="0" bind:value={order.typedSpeed} />
+    <small>{t.speed.minimumHint(fastest)}</small>
+  </label>
   <label>
     {t.launch.place.price(node.status?.symbol ?? '')}
     <input class="short" inputmode="decimal" pattern={AMOUNT_PATTERN} autocomplete="off" bind:value={order.typedPrice} />

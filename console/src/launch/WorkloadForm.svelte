@@ -94,7 +94,7 @@
 
   function machine() {
     // Without an offer there is no price, and the contents are checked all the same.
-    const wanted = { unit: { ...order.size }, image: order.image, traits: order.traits, max_rate: String(order.top || 1n) };
+    const wanted = { unit: { ...order.size }, image: order.image, traits: order.traits, max_rate: String(order.top || 1n), ...order.speedField };
     return order.interruptible ? { ...wanted, interruptible: true } : wanted;
   }
   const request = (total: bigint) => ({

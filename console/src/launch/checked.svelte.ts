@@ -1,4 +1,4 @@
-import { post } from '../lib/api';
+import { get, post } from '../lib/api';
 import { node } from '../lib/node.svelte';
 
 /** How long a request must stay the same before it is sent. */
@@ -10,21 +10,21 @@ export class Checked<T> {
   value = $state.raw<T | undefined>();
   #problem = $state('');
   #answered = $state<string | undefined>();
-  readonly #request: () => [path: string, body: object] | undefined;
+  readonly #request: () => [path: string, body: object | null] | undefined;
   readonly #key = $derived.by(() => {
     const request = this.#request();
     return request && JSON.stringify([...request, node.link, node.wallet?.free, node.wallet?.reserved]);
   });
 
-  /** Lasts as long as the component that creates it. Without a request, nothing is asked. */
-  constructor(request: () => [path: string, body: object] | undefined) {
+  /** Lasts as long as the component that creates it. Without a request, nothing is asked. One without a body is a GET. */
+  constructor(request: () => [path: string, body: object | null] | undefined) {
     this.#request = request;
     $effect(() => {
       const key = this.#key;
       if (!key) return;
-      const [path, body] = JSON.parse(key) as [string, object];
+      const [path, body] = JSON.parse(key) as [string, object | null];
       const timer = setTimeout(async () => {
-        const [value, problem] = await post<T>(path, body).then(
+        const [value, problem] = await (body ? post<T>(path, body) : get<T>(path)).then(
           (answer) => [answer, ''] as const,
           (error: Error) => [this.value, error.message] as const,
         );

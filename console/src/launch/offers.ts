@@ -1,5 +1,6 @@
 // Which offers fit what is to be started, and the sizes that they come in.
 
+import { atLeast, largestOf, sellsLarger, sized, speedOf } from '../lib/cards';
 import { isAmong, isInterruptible, trait } from '../lib/market';
 import type { Offer, Resources } from '../lib/types';
 
@@ -23,6 +24,8 @@ export interface Criteria {
   ingress: string;
   /** Whether the provider may take the machine back after a notice. */
   interruptible: boolean;
+  /** The minimum speed of one vCPU; 0 for none. */
+  speed: number;
   /** The only providers that the node's voucher pays. */
   payable: string[];
 }
@@ -31,6 +34,8 @@ export interface Criteria {
 const PULL_TRAITS = ['arch=x86_64', 'net=internet'];
 /** Sizes that are listed: anybody can offer ten thousand. */
 const MAX_SIZES = 48;
+/** The sizes at which rate cards are listed: for each vCPU 2 GiB of memory and 20 GiB of disk. */
+const USUAL_SIZES = [1, 2, 4, 8, 16].map((vcpus) => ({ vcpus, memory_mib: vcpus * 2048, disk_gib: vcpus * 20 }));
 const PARTS = ['vcpus', 'memory_mib', 'disk_gib', 'gpus'] as const;
 
 export const sizeOf = ({ vcpus = 1, memory_mib = 1, disk_gib = 0, gpus = 0 }: Partial<Resources>): Size => ({
@@ -49,7 +54,8 @@ export const covers = (has: Resources, wanted: Resources): boolean => PARTS.ever
 const has = (offer: Offer, key: string, value: string) => !value || offer.traits.includes(`${key}=${value}`);
 
 const RULES = {
-  size: (offer, { size }) => covers(offer.unit, size),
+  size: (offer, { size }) => covers(largestOf(offer), size),
+  speed: (offer, { speed }) => speedOf(offer) >= speed,
   image: (offer, { image }) => has(offer, 'image', image),
   region: (offer, { region }) => has(offer, 'region', region),
   uptime: (offer, { uptime }) => has(offer, 'uptime', uptime),
@@ -63,17 +69,27 @@ const RULES = {
 
 export type Rule = keyof typeof RULES;
 
-/** The machines that others have for rent, the cheapest first. */
-export const forRent = (offers: Offer[]): Offer[] =>
+const cheapestFirst = (offers: Offer[]): Offer[] =>
   offers
-    .filter((offer) => offer.digest && !offer.mine && offer.units > 0 && offer.unit.vcpus > 0)
     .map((offer) => ({ offer, price: BigInt(offer.price_per_second) }))
     .sort((a, b) => Number(a.price - b.price) || a.offer.unit.memory_mib - b.offer.unit.memory_mib)
     .map(({ offer }) => offer);
 
+/** The machines that others have for rent, the cheapest first. */
+export const forRent = (offers: Offer[]): Offer[] =>
+  cheapestFirst(offers.filter((offer) => offer.digest && !offer.mine && offer.units > 0 && offer.unit.vcpus > 0));
+
+/** The sorted offers that have a size, with rate cards at that size and its price. They are sorted too. */
+export function withSize(offers: Offer[], size: Size): Offer[] {
+  const fit = offers.filter((offer) => covers(largestOf(offer), size));
+  const all = fit.map((offer) => sized(offer, size));
+  return all.some((offer, at) => offer !== fit[at]) ? cheapestFirst(all) : all;
+}
+
+/** The same for those that meet all criteria. */
 export function fitting(offers: Offer[], criteria: Criteria): Offer[] {
   const rules = Object.values(RULES);
-  return offers.filter((offer) => rules.every((holds) => holds(offer, criteria)));
+  return withSize(offers.filter((offer) => rules.every((holds) => holds(offer, criteria))), criteria.size);
 }
 
 /** How many offers fail each rule. */
@@ -86,10 +102,15 @@ export const misfits = (offers: Offer[], criteria: Criteria): [Rule, number][] =
 export const traitsOf = ({ region, uptime, pulls, ingress }: Criteria): string[] =>
   [region && `region=${region}`, uptime && `uptime=${uptime}`, ingress, ...(pulls ? PULL_TRAITS : [])].filter(Boolean).sort();
 
-/** The cheapest offer of each size among sorted offers. A size is left out if a larger machine costs less. */
-export function sizes(offers: Offer[]): Offer[] {
+/**
+ * The cheapest offer of each size among sorted offers. A size is left out if a larger machine costs less. Rate cards have every
+ * size, and are listed at the `suggested` one and at the usual ones above it.
+ */
+export function sizes(offers: Offer[], suggested: Size): Offer[] {
+  const cards = offers.filter(sellsLarger);
+  const more = [suggested, ...USUAL_SIZES.map((size) => atLeast(suggested, size))].flatMap((size) => withSize(cards, size).slice(0, 1));
   const kept: Offer[] = [];
-  for (const offer of offers) {
+  for (const offer of more.length ? cheapestFirst([...offers, ...more]) : offers) {
     const isBetter = (other: Offer) =>
       covers(other.unit, offer.unit) && (other.price_per_second !== offer.price_per_second || covers(offer.unit, other.unit));
     if (!kept.some(isBetter) && kept.push(offer) === MAX_SIZES) break;

@@ -1,3 +1,4 @@
+import { atLeast } from '../lib/cards';
 import { parseAmount, parseDuration } from '../lib/format';
 import { common, isConfidential } from '../lib/market';
 import { node } from '../lib/node.svelte';
@@ -35,6 +36,10 @@ export const minimumOf = ({ memoryMib = 0, diskGib = 0 }: { memoryMib?: number; 
   disk_gib: Math.max(SMALLEST_WITH_DOCKER.disk_gib, diskGib),
 });
 
+/** What a field holds, as a minimum speed that the node takes. */
+export const toSpeed = (typed: number | null): number => Math.min(MAX_SPEED, Math.max(0, Math.ceil(typed ?? 0)));
+
+const MAX_SPEED = 9_999_999;
 const HOUR = 3600;
 /** Seconds that a bid stands. */
 const BID_LIFE = 300;
@@ -48,6 +53,9 @@ export class Order {
   region = $state(route.query.get('region') ?? '');
   uptime = $state((route.query.get('uptime') ?? '').replace(/^uptime=/, ''));
   provider = $state('');
+  /** An empty field holds null. */
+  typedSpeed = $state<number | null>(Number(route.query.get('speed')) || null);
+  readonly minSpeed = $derived(toSpeed(this.typedSpeed));
   allowsInterruptible = $state(false);
   /** Seconds, `other` for a time that is typed, or `renew`. */
   period = $state(String(HOUR));
@@ -88,11 +96,12 @@ export class Order {
     duration: this.duration || HOUR,
     pulls: this.needs.docker,
     ingress: '',
+    speed: this.minSpeed,
     interruptible: this.interruptible,
     payable: node.voucher?.providers ?? [],
   });
   /** The offers that have the images to choose from. */
-  readonly anyImage = $derived(fitting(this.offers, { ...this.#basis, region: '', uptime: '', duration: HOUR }));
+  readonly anyImage = $derived(fitting(this.offers, { ...this.#basis, region: '', uptime: '', speed: 0, duration: HOUR }));
   readonly #usualImage = $derived(common(this.anyImage, 'image').find((image) => !isConfidential(this.offers, image)) ?? 'tiny');
   readonly image = $derived(
     this.chosenImage || (this.needs.docker ? (this.wantsGpus ? 'docker-gpu' : 'docker') : this.#usualImage),
@@ -102,7 +111,12 @@ export class Order {
     return ingress && fitting(this.offers, { ...this.#basis, image: this.image, ingress }).length ? ingress : '';
   });
   readonly #anySize: Criteria = $derived({ ...this.#basis, image: this.image, ingress: this.ingress });
-  readonly sizes = $derived(sizes(fitting(this.offers, this.#anySize).filter(({ unit }) => this.wantsGpus || !unit.gpus)));
+  readonly sizes = $derived(
+    sizes(
+      fitting(this.offers, this.#anySize).filter(({ unit }) => this.wantsGpus || !unit.gpus),
+      atLeast(this.minimum, { memory_mib: this.needs.memoryMib }),
+    ),
+  );
   readonly size: Size = $derived.by(() => {
     const suggested = this.sizes.find(({ unit }) => unit.memory_mib >= this.needs.memoryMib) ?? this.sizes[0];
     return this.chosenSize ?? (suggested ? sizeOf(suggested.unit) : { ...this.minimum, memory_mib: this.needs.memoryMib });
@@ -136,6 +150,7 @@ export class Order {
       max_rate: this.#ownRate ? String(this.#ownRate) : null,
       providers: this.provider ? [this.provider] : null,
       interruptible: this.interruptible,
+      ...this.speedField,
     }),
     () => this.offers,
   );
@@ -168,6 +183,11 @@ export class Order {
     this.#frozenAnswer = undefined;
   }
 
+  /** The minimum speed as a field of a request, if there is one. */
+  get speedField(): { min_speed?: number } {
+    return this.minSpeed ? { min_speed: this.minSpeed } : {};
+  }
+
   /** The bid for this machine, to which a form adds its own fields. */
   get bid(): Record<string, unknown> {
     const key = node.status?.ssh_public_key;
@@ -182,6 +202,7 @@ export class Order {
       valid_for: BID_LIFE,
       image: this.image,
       ssh_authorized_keys: key ? [key] : [],
+      ...this.speedField,
       ...(this.provider ? { provider: this.provider } : {}),
       ...(this.reserved ? { reservation: this.reserved.id } : this.interruptible ? { interruptible: true } : {}),
     };

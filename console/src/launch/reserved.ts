@@ -11,6 +11,8 @@ const bySize = (a: Size, b: Size): number => a.vcpus - b.vcpus || a.memory_mib -
 
 /** The reservations with the size, image, traits and provider: the smallest first, and of those the one that ends first. */
 export function withMachine(held: ReservationInfo[], criteria: Criteria): ReservationInfo[] {
+  // Reservations state no speed.
+  if (criteria.speed) return [];
   const traits = [`image=${criteria.image}`, ...traitsOf(criteria)];
   const providers = criteria.provider ? [criteria.provider] : [];
   return held

@@ -21,7 +21,6 @@ export interface Group {
   key: string;
   spent: bigint;
   seconds: number;
-  earned: bigint;
   /** The change of the free balance. */
   balance: bigint;
   byDay: Map<number, bigint>;
@@ -68,7 +67,7 @@ export function grouped(all: Cost[], lines: BillLine[], by: string): Group[] {
   const groups = new Map<string, Group>();
   const groupOf = (subject: Subject): Group => {
     const key = keyOf(subject, by);
-    const group = groups.get(key) ?? { key, spent: 0n, seconds: 0, earned: 0n, balance: 0n, byDay: new Map() };
+    const group = groups.get(key) ?? { key, spent: 0n, seconds: 0, balance: 0n, byDay: new Map() };
     groups.set(key, group);
     return group;
   };
@@ -78,11 +77,7 @@ export function grouped(all: Cost[], lines: BillLine[], by: string): Group[] {
     group.seconds += seconds;
     group.byDay.set(day, (group.byDay.get(day) ?? 0n) + amount);
   }
-  for (const line of lines) {
-    const group = groupOf(line);
-    group.balance += BigInt(line.amount);
-    if (line.charge === 'earned') group.earned += BigInt(line.amount);
-  }
+  for (const line of lines) groupOf(line).balance += BigInt(line.amount);
   return [...groups.values()].sort((a, b) => Number(b.spent - a.spent));
 }
 

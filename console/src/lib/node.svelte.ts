@@ -37,6 +37,8 @@ class Node {
   #last = '';
   #offersDue: ReturnType<typeof setTimeout> | undefined;
   #detailsDue: ReturnType<typeof setTimeout> | undefined;
+  /** Leases whose end has changed their net earnings since those were read. */
+  readonly #ended = new Set<string>();
 
   constructor() {
     setInterval(() => (this.now = Math.floor(Date.now() / 1000 + this.#ahead)), 1_000);
@@ -107,10 +109,13 @@ class Node {
     this.offers = await get<Offer[]>('/v1/offers');
   }
 
-  /** Reads what events leave out of open leases. The rest of the answer is dropped: an event may be newer. */
+  /** Reads what events leave out of open and newly ended leases. The rest of the answer is dropped: an event may be newer. */
   async readDetails(): Promise<void> {
-    const open = new Map((await get<Lease[]>('/v1/leases?open=true')).map((lease) => [lease.id, lease]));
-    this.leases = this.leases.map((lease) => (open.has(lease.id) ? { ...lease, ...details(open.get(lease.id)) } : lease));
+    const ended = [...this.#ended];
+    const answers = await Promise.all([get<Lease[]>('/v1/leases?open=true'), ...ended.map((id) => get<Lease>(`/v1/leases/${id}`))]);
+    const read = new Map(answers.flat().map((lease) => [lease.id, lease]));
+    for (const id of ended) this.#ended.delete(id);
+    this.leases = this.leases.map((lease) => (read.has(lease.id) ? { ...lease, ...details(read.get(lease.id)) } : lease));
   }
 
   #take(event: NodeEvent): void {
@@ -123,6 +128,9 @@ class Node {
         break;
       case 'lease':
         this.leases = put(this.leases, { ...event.data, ...details(this.leases.find(({ id }) => id === event.data.id)) });
+        if (event.data.ended && (event.data.role === 'provider' || this.leases.some((one) => one.id === event.data.id && one.resold_as))) {
+          this.#ended.add(event.data.id);
+        }
         this.#detailsDue ??= setTimeout(() => {
           this.#detailsDue = undefined;
           quietly(this.readDetails());
@@ -152,8 +160,8 @@ class Node {
 /** The fields of a lease that only its routes report. */
 function details(lease: Lease | undefined): Partial<Lease> {
   if (!lease) return {};
-  const { size, image, addresses, private_address, provider_name, notice, confidential, reserved } = lease;
-  return { size, image, addresses, private_address, provider_name, notice, confidential, reserved };
+  const { size, image, addresses, private_address, provider_name, notice, confidential, reserved, speed, net_earnings, resold_as } = lease;
+  return { size, image, addresses, private_address, provider_name, notice, confidential, reserved, speed, net_earnings, resold_as };
 }
 
 /** The same list with `one` in its place, or first if it is new. */

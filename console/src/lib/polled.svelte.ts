@@ -6,19 +6,34 @@ export class Polled<T> {
   value = $state.raw<T | undefined>();
   /** Why the last read has failed. The value stays. */
   problem = $state('');
-  readonly #path: string;
+  readonly #pathOf: () => string | undefined;
+  readonly #path = $derived.by(() => this.#pathOf());
+  /** Changes when the answers that are on their way have become outdated. */
+  #era = 0;
 
-  constructor(path: string, ms: number) {
-    this.#path = path;
-    $effect(() => watching(ms, () => void this.read()));
+  /** A `path` that is a function may change, which forgets the value. While it gives none, nothing is read. */
+  constructor(path: string | (() => string | undefined), ms: number) {
+    this.#pathOf = typeof path === 'string' ? () => path : path;
+    $effect(() => {
+      this.set(undefined);
+      return this.#path ? watching(ms, () => void this.read()) : undefined;
+    });
+  }
+
+  /** Takes the answer to a change, which no earlier read may replace. */
+  set(value: T | undefined): void {
+    this.#era++;
+    [this.value, this.problem] = [value, ''];
   }
 
   readonly read = async (): Promise<void> => {
+    const [path, era] = [this.#path, this.#era];
+    if (!path) return;
     try {
-      this.value = await get<T>(this.#path);
-      this.problem = '';
+      const value = await get<T>(path);
+      if (era === this.#era) [this.value, this.problem] = [value, ''];
     } catch (error) {
-      this.problem = (error as Error).message;
+      if (era === this.#era) this.problem = (error as Error).message;
     }
   };
 }

@@ -5,10 +5,11 @@
   import { Checked } from '../launch/checked.svelte';
   import Choices from '../launch/Choices.svelte';
   import { money } from '../launch/funds';
-  import { covers, forRent } from '../launch/offers';
-  import { SMALLEST } from '../launch/order.svelte';
+  import { forRent, withSize } from '../launch/offers';
+  import { SMALLEST, toSpeed } from '../launch/order.svelte';
   import { LONGEST_START, Quoted } from '../launch/quoted.svelte';
   import { post } from '../lib/api';
+  import { speedOf } from '../lib/cards';
   import { duration } from '../lib/format';
   import { isAmong, isInterruptible, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
@@ -37,7 +38,7 @@
     const bid = node.bids.find(({ id }) => id === lease.id);
     const image = `image=${lease.image?.split('@')[0]}`;
     const allowed = forRent(node.offers ?? []).filter((offer) => (lease.notice || interruptible || !isInterruptible(offer)) && isAmong(offer.provider, node.voucher?.providers));
-    const others = allowed.filter((offer) => offer.provider !== lease.provider && (!bid || covers(offer.unit, bid.unit)));
+    const others = withSize(allowed.filter((offer) => offer.provider !== lease.provider), bid?.unit ?? SMALLEST);
     const withImage = others.filter((offer) => offer.traits.includes(image));
     return { bid, offers: withImage.length ? withImage : others, left: Math.max(0, lease.funded_until - node.now), image };
   });
@@ -47,8 +48,10 @@
   let provider = $state('');
   let mode = $state('any');
   let withoutPorts = $state(false);
+  let typedSpeed = $state<number | null>(null);
+  const speed = $derived(toSpeed(typedSpeed));
 
-  const inRegion = $derived(offers.filter((offer) => !region || trait(offer, 'region').includes(region)));
+  const inRegion = $derived(offers.filter((offer) => (!region || trait(offer, 'region').includes(region)) && speedOf(offer) >= speed));
   const cheapest = $derived(inRegion.filter((offer, at) => at < MAX_PROVIDERS && inRegion.findIndex((other) => other.provider === offer.provider) === at));
   const quoted = new Quoted(
     () => ({
@@ -59,11 +62,13 @@
       max_activate_within: LONGEST_START,
       providers: provider ? [provider] : cheapest.map((offer) => offer.provider),
       interruptible: !!lease.notice || interruptible,
+      min_speed: speed,
     }),
     () => offers,
   );
   const rate = $derived(quoted.limit);
-  const query = $derived(withoutPorts ? '?without_ports=true' : '');
+  const options = $derived([withoutPorts && 'without_ports=true', typedSpeed !== null && `min_speed=${speed}`].filter(Boolean).join('&'));
+  const query = $derived(options && `?${options}`);
   const body = $derived({
     provider: provider || null,
     traits: region ? [`region=${region}`, ...(offers[0]?.traits.includes(image) ? [image] : [])].sort() : null,
@@ -102,6 +107,7 @@
       </select>
     </label>
   </div>
+  <label>{t.speed.minimum}<input type="number" min="0" bind:value={typedSpeed} /><small>{texts.speedHint}</small></label>
   <Choices label={texts.mode} options={Object.entries(texts.modes).map(([value, [text = '', hint]]) => ({ value, text, hint }))} bind:value={mode} />
   <label class="check"><input type="checkbox" bind:checked={withoutPorts} />{texts.withoutPorts}</label>
   {#if (!rate && !quoted.isPending) || check.problem}<Notice alert text={check.problem || texts.none} />{/if}

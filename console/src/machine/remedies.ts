@@ -15,6 +15,9 @@ const REMEDIES: Record<string, Remedy[]> = {
   machine_down: ['reboot', 'reject'],
   machine_interrupted: ['migrate'],
   maintenance: ['migrate'],
+  maintenance_planned: ['migrate'],
+  maintenance_soon: ['migrate'],
+  machine_slow: ['migrate'],
   evacuation_blocked: ['migrate'],
   migration_failed: ['migrate'],
   lease_adopted: ['close'],
@@ -59,6 +62,7 @@ export function pageOf({ kind, subject }: Condition): { page: Page; href: string
   if (/^0x[0-9a-f]{64}$/.test(subject)) return { page: 'machine', href: `#/machine/${subject}` };
   if (kind.startsWith('deployment_')) return { page: 'deployment', href: `#/deployment/${encodeURIComponent(subject)}` };
   if (kind.startsWith('container_')) return { page: 'container', href: `#/container/${encodeURIComponent(subject)}` };
+  if (kind.startsWith('maintenance_')) return { page: 'maintenance', href: '#/provider/maintenance' };
   const page = PAGES.find(([pattern]) => pattern.test(kind))?.[1];
   return page && { page, href: `#/${page}` };
 }

@@ -1,16 +1,15 @@
 <script lang="ts">
   import Receipt from '@lucide/svelte/icons/receipt-text';
 
-  import { get } from '../lib/api';
   import { bought, costs, month as monthOf, monthName } from '../lib/bill';
   import { DAY, dayOf } from '../lib/days';
   import { decimal, dollars, duration, hourly } from '../lib/format';
   import { sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { Polled } from '../lib/polled.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
-  import type { Bill } from '../lib/types';
-  import { watching } from '../lib/watching';
+  import type { Bill, Earnings } from '../lib/types';
   import Amount from '../parts/Amount.svelte';
   import BillLines from '../parts/BillLines.svelte';
   import DailyBudget from '../parts/DailyBudget.svelte';
@@ -32,19 +31,9 @@
   const months = $derived(Array.from({ length: MONTHS }, (_, before) => monthOf(node.now, before)));
   const month = $derived(route.id || monthOf(node.now));
   const path = $derived(`/v1/bills/${encodeURIComponent(month)}`);
-  let bill = $state.raw<Bill | undefined>();
-  let problem = $state('');
-
-  $effect(() => {
-    const wanted = path;
-    bill = undefined;
-    return watching(EVERY_MS, () =>
-      void get<Bill>(wanted).then(
-        (found) => wanted === path && ([bill, problem] = [found, '']),
-        (error: Error) => (problem = error.message),
-      ),
-    );
-  });
+  const polled = new Polled<Bill>(() => path, EVERY_MS);
+  const { value: bill, problem } = $derived(polled);
+  const earnings = new Polled<Earnings>(() => (node.status?.provider ? `/v1/provider/earnings?month=${encodeURIComponent(month)}` : undefined), EVERY_MS);
 
   const symbol = $derived(node.status?.symbol ?? '');
   const all = $derived(bill ? costs(bill, node.leases, node.now) : []);
@@ -55,7 +44,7 @@
   const seconds = $derived(all.reduce((total, cost) => total + cost.seconds, 0));
   const rate = $derived(totalRate(bought(node.leases)));
   const reservations = $derived(bill?.reservations ?? []);
-  const earned = $derived(BigInt(bill?.total.charges.earned ?? 0));
+  const earned = $derived(BigInt(earnings.value?.net ?? 0));
 </script>
 
 <div class="page">
@@ -82,7 +71,7 @@
       {:else}
         <Stat label={t.bills.average}><Amount base={(spent * BigInt(DAY)) / BigInt(bill.until - bill.from)} /></Stat>
       {/if}
-      {#if earned}<Stat label={t.bills.earned} hint={t.bills.earnedHint}><Amount base={earned} /></Stat>{/if}
+      {#if earned}<Stat label={t.provider.net} hint={t.bills.earnedHint}><Amount base={earned} /></Stat>{/if}
     </Stats>
     <Spending {bill} costs={all} />
   {:else if bill && !reservations.length}

@@ -3,6 +3,7 @@
   import SlidersHorizontal from '@lucide/svelte/icons/sliders-horizontal';
   import Store from '@lucide/svelte/icons/store';
 
+  import { largestOf, sized, speedOf, valueOf } from '../lib/cards';
   import { parseAmount, rounded, tokens } from '../lib/format';
   import { byPrice, forSale, promisedUptime, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
@@ -19,15 +20,17 @@
   /** The plot of supply shows this many of the cheapest offers. */
   const MAX_STEPS = 500;
 
-  type Numbers = Record<'vcpus' | 'memory' | 'gpus' | 'uptime' | 'hours', number | null>;
+  type Numbers = Record<'vcpus' | 'memory' | 'disk' | 'gpus' | 'speed' | 'uptime' | 'hours', number | null>;
   const NONE: Numbers & Record<'region' | 'image' | 'ingress' | 'trait' | 'price', string> = {
-    ...{ vcpus: null, memory: null, gpus: null, uptime: null, hours: null },
+    ...{ vcpus: null, memory: null, disk: null, gpus: null, speed: null, uptime: null, hours: null },
     ...{ region: '', image: '', ingress: '', trait: '', price: '' },
   };
   const orders: Record<keyof typeof t.market.sorts, (a: Offer, b: Offer) => number> = {
     price: byPrice,
-    memory: (a, b) => b.unit.memory_mib - a.unit.memory_mib || byPrice(a, b),
-    cpu: (a, b) => b.unit.vcpus - a.unit.vcpus || byPrice(a, b),
+    speed: (a, b) => speedOf(b) - speedOf(a) || byPrice(a, b),
+    value: (a, b) => valueOf(b) - valueOf(a) || byPrice(a, b),
+    memory: (a, b) => largestOf(b).memory_mib - largestOf(a).memory_mib || byPrice(a, b),
+    cpu: (a, b) => largestOf(b).vcpus - largestOf(a).vcpus || byPrice(a, b),
     points: (a, b) => b.points - a.points || byPrice(a, b),
   };
 
@@ -44,13 +47,17 @@
     const fits = (offer: Offer) =>
       offer.unit.vcpus >= (want.vcpus ?? 0) &&
       offer.unit.memory_mib >= (want.memory ?? 0) &&
+      offer.unit.disk_gib >= (want.disk ?? 0) &&
+      speedOf(offer) >= (want.speed ?? 0) &&
       (offer.unit.gpus ?? 0) >= (want.gpus ?? 0) &&
       (!want.uptime || (promisedUptime(offer) ?? 0) >= want.uptime) &&
       (!want.hours || (providers.of(offer.provider)?.paid_seconds ?? 0) >= want.hours * 3600) &&
       (['region', 'image', 'ingress'] as const).every((key) => !want[key] || trait(offer, key).includes(want[key])) &&
       (!want.trait.trim() || offer.traits.some((one) => one.includes(want.trait.trim()))) &&
       (maxPrice === undefined || BigInt(offer.price_per_second) * 3600n <= maxPrice);
-    return live.filter(fits).sort(orders[sort]);
+    // A rate card is listed at the size that is asked for.
+    const size = { vcpus: Math.ceil(want.vcpus ?? 0), memory_mib: Math.ceil(want.memory ?? 0), disk_gib: Math.ceil(want.disk ?? 0) };
+    return live.map((offer) => sized(offer, size)).filter(fits).sort(orders[sort]);
   });
 
   const supply = $derived.by(() => {
@@ -95,6 +102,8 @@
           </select>
         </label>
         {#if showMore}
+          <label>{t.market.disk}<input type="number" min="0" placeholder={t.market.any} bind:value={filter.disk} /></label>
+          <label>{t.market.speed}<input type="number" min="0" placeholder={t.market.any} bind:value={filter.speed} /></label>
           <label>{t.market.gpus}<input type="number" min="0" placeholder={t.market.any} bind:value={filter.gpus} /></label>
           <label>{t.market.price}<input inputmode="decimal" autocomplete="off" placeholder={unit} bind:value={filter.price} /></label>
           <label>
@@ -116,7 +125,7 @@
       </div>
     </form>
     {#if shown.length}
-      <Offers offers={shown} name={t.market.offers} image={filter.image} rent />
+      <Offers offers={shown} name={t.market.offers} image={filter.image} speed={filter.speed ?? 0} rent />
     {:else if live.length}
       <Empty bare icon={SearchX} title={t.market.empty} hint={t.market.emptyHint} />
     {:else if node.offers}

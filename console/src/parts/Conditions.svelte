@@ -16,14 +16,14 @@
   import EndLease from './EndLease.svelte';
   import MoveTokens from './MoveTokens.svelte';
 
-  /** With a lease, only the conditions of that one. */
-  let { lease }: { lease?: Lease } = $props();
+  /** With a lease, only the conditions of that one. Those that `only` chooses are about the page itself, and link to no other. */
+  let { lease, only }: { lease?: Lease; only?: (one: Condition) => boolean } = $props();
   const EVERY_MS = 5_000;
   const KINDS = { note: 'info', warning: 'warn', problem: 'bad' } as const;
   const texts = t.conditions;
 
   const polled = new Polled<Condition[]>('/v1/conditions', EVERY_MS);
-  const all = $derived((polled.value ?? []).filter(({ subject }) => !lease || subject === lease.id));
+  const all = $derived((polled.value ?? []).filter((one) => (lease ? one.subject === lease.id : (only?.(one) ?? true))));
   const lines = $derived(linesOf(all));
   /** What a running lease says of itself without a condition, as another account's does. */
   const others = $derived(!lease || all.length || lease.state !== 'active' ? [] : [lease.warning, lease.trouble].filter((text) => text != null));
@@ -36,9 +36,11 @@
 
   const leaseOf = (id: string) => node.leases.find((one) => one.id === id);
   /** An incident outlasts its lease, whose machine nothing can be done with then. */
-  function applies(remedy: Remedy, { subject, remedy: command }: Condition): boolean {
+  function applies(remedy: Remedy, { kind, subject, remedy: command }: Condition): boolean {
     // The node does not advise that for a machine that it has replaced.
     if (remedy === 'revive' && !command.includes('lease revive')) return false;
+    // Nor this for a machine that moves by itself, or belongs to a deployment.
+    if (remedy === 'migrate' && kind.startsWith('maintenance_') && !command.includes('sublet migrate')) return false;
     if (['deposit', 'resume', 'backUp'].includes(remedy)) return true;
     const one = leaseOf(subject);
     return one?.state === (remedy === 'revive' ? 'ended' : 'active') && !(remedy === 'migrate' && one.confidential);
@@ -65,7 +67,7 @@
   <section class="stack tight" aria-label={texts.title} data-test="conditions">
     {#each lines as one, at (`${one.kind} ${one.subject} ${lines.findIndex((other) => other.kind === one.kind && other.subject === one.subject) - at}`)}
       {const remedies = $derived(remediesOf(one).filter((remedy) => applies(remedy, one) && !(remedy === 'deposit' && node.voucher)))}
-      {const link = $derived(pageOf(one))}
+      {const link = $derived(only ? undefined : pageOf(one))}
       {const id = $derived(one.subject)}
       <Notice kind={KINDS[one.severity]} text={textOf(one, remedies.length > 0 || !!link)}>
         {#each remedies as remedy (remedy)}

@@ -10,12 +10,12 @@
   import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
 
-  let found = $state<Finding[] | undefined>();
+  let { title = t.provider.health, found = $bindable() }: { title?: string; found?: Finding[] } = $props();
   const look = async () => void (found = await get<Finding[]>('/v1/health'));
   $effect(() => void look().catch(() => undefined));
 </script>
 
-<Card title={t.provider.health} aria-live="polite">
+<Card {title} aria-live="polite">
   {#snippet actions()}<Act kind="small" run={look}>{t.provider.checkAgain}</Act>{/snippet}
   <div class="stack tight">
     {#each found ?? [] as { part, verdict, detail, remedy }, at (at)}

@@ -46,7 +46,7 @@
         <th>{sold ? t.machines.head.buyer : t.machines.head.place}</th>
         {#if !sold}<th>{t.machines.head.addresses}</th>{/if}
         <th>{t.machines.head.time}</th>
-        <th class="number">{sold ? t.machines.head.earned : t.machines.head.cost}</th>
+        <th class="number">{sold ? t.provider.net : t.machines.head.cost}</th>
       </tr>
     </thead>
     {#each bids as bid (bid.id)}
@@ -105,8 +105,8 @@
             {#if lease.ended}<span class="soft nowrap">{t.machines.ran(duration(lease.metered_seconds))}</span>{/if}
           </td>
           <td class="number">
-            {#if !isReserved(lease)}<b><Amount base={cost(lease, node.now)} /></b>{/if}
-            <small class="soft">{rate(lease.rate, isReserved(lease))}</small>
+            {#if !isReserved(lease)}<b><Amount base={sold ? (lease.net_earnings ?? undefined) : cost(lease, node.now)} /></b>{/if}
+            <small class="soft">{sold && !isReserved(lease) ? t.machines.buyerPays(rate(lease.rate)) : rate(lease.rate, isReserved(lease))}</small>
           </td>
         </tr>
         {#if !quiet && needsAttention(lease)}

@@ -4,11 +4,12 @@
   import { parseAmount, parseDuration } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
+  import type { MarketRates } from '../lib/types';
   import Act from './Act.svelte';
   import Ask from './Ask.svelte';
   import SuggestedPrice from './SuggestedPrice.svelte';
 
-  let { close }: { close: () => void } = $props();
+  let { market, close }: { market: MarketRates | undefined; close: () => void } = $props();
 
   const unit = $state({ vcpus: 1, memory_mib: 512, disk_gib: 1, gpus: 0, disk_iops: 0, net_mbps: 0 });
   let units = $state(1);
@@ -47,7 +48,7 @@
     <label>{t.provider.units}<input type="number" min="1" bind:value={units} /></label>
     <label>{t.provider.price} ({node.status?.symbol})<input inputmode="decimal" autocomplete="off" bind:value={price} /></label>
   </div>
-  <SuggestedPrice {unit} use={(suggested) => (price = suggested)} />
+  <SuggestedPrice {market} {unit} use={(suggested) => (price = suggested)} />
   <label>
     {t.provider.notice}
     <input autocomplete="off" aria-invalid={isNoticeWrong} bind:value={typedNotice} />

@@ -1,7 +1,9 @@
 <script lang="ts">
   // Offers as a table. Only the rows in sight are drawn, so that ten thousand scroll like ten.
-  import { compute, duration, machineTime, percent } from '../lib/format';
+  import { largestOf, sellsLarger } from '../lib/cards';
+  import { compute, duration, machineTime, percent, rounded, size } from '../lib/format';
   import { isInterruptible, noticeOf, promisedUptime, trait } from '../lib/market';
+  import { node } from '../lib/node.svelte';
   import { failures, providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
@@ -18,13 +20,15 @@
     rent?: boolean;
     /** The image to rent, where an offer has several. */
     image?: string;
+    /** The minimum speed to rent. */
+    speed?: number;
   }
-  let { offers, name, rent = false, image = '' }: Props = $props();
+  let { offers, name, rent = false, image = '', speed = 0 }: Props = $props();
 
   /** Pixels: below this width a row becomes a card. */
   const NARROW = 880;
   /** Pixels: the height of a row and of a card. */
-  const [ROW, CARD] = [62, 128];
+  const [ROW, CARD] = [62, 136];
   /** Rows above and below those in sight. */
   const SPARE = 5;
 
@@ -50,7 +54,7 @@
   function href(offer: Offer): string {
     const { vcpus, memory_mib, disk_gib, gpus } = offer.unit;
     const machine = [vcpus, memory_mib, disk_gib ?? 0, imagesOf(offer)[0] ?? ''].map(encodeURIComponent).join(',');
-    const wishes = Object.entries({ region: trait(offer, 'region')[0], gpus, uptime: trait(offer, 'uptime')[0] });
+    const wishes = Object.entries({ region: trait(offer, 'region')[0], gpus, speed, uptime: trait(offer, 'uptime')[0] });
     const query = wishes.flatMap(([key, value]) => (value ? [`${key}=${encodeURIComponent(value)}`] : [])).join('&');
     return `#/rent/${machine}/${offer.provider}${query && `?${query}`}`;
   }
@@ -81,9 +85,21 @@
         <div role="cell" class="size" title={extrasOf(offer)}>
           <b>{compute({ ...offer.unit, gpus: 0 })}</b>
           <small>{extrasOf(offer)}</small>
+          {#if sellsLarger(offer)}
+            <small class="larger" title={t.market.largestHint(size(largestOf(offer)))}>{t.market.largest(compute(largestOf(offer)))}</small>
+          {/if}
           {#if isInterruptible(offer)}
             {const notice = $derived(noticeOf(offer))}
             <small class="interruptible" title={t.market.interruptibleHint}>{t.market.interruptible(notice ? duration(notice) : t.none)}</small>
+          {/if}
+        </div>
+        <div role="cell" class={['speed', { none: !offer.speed }]} title={offer.speed ? t.speed.hint(offer.speed) : undefined}>
+          {#if offer.speed}
+            {const { claimed, expected, value } = $derived(offer.speed)}
+            <span class={{ short: expected.single < claimed.single }} data-label={t.speed.name}>{t.speed.listed(expected.single, claimed.single)}</span>
+            {#if value}<small>{t.speed.value(rounded(value), node.status?.symbol ?? '')}</small>{/if}
+          {:else}
+            <span>{t.none}</span>
           {/if}
         </div>
         <div role="cell" class="image" title={images.join(', ')}>
@@ -139,9 +155,9 @@
   }
   .offer {
     display: grid;
-    grid-template-columns: minmax(0, 15fr) minmax(0, 9fr) minmax(0, 8fr) minmax(0, 9fr) minmax(0, 9fr) minmax(0, 20fr) 6rem 3.25rem;
+    grid-template-columns: minmax(0, 17fr) minmax(0, 10fr) minmax(0, 9fr) minmax(0, 7fr) minmax(0, 9fr) minmax(0, 10fr) minmax(0, 20fr) 5.5rem 3.25rem;
     align-items: center;
-    gap: 0 var(--space-3);
+    gap: 0 var(--space-2);
     padding: 0 var(--space-5);
     border-top: 1px solid var(--line);
   }
@@ -164,12 +180,19 @@
     color: var(--soft);
     font-size: var(--text-xs);
   }
-  .interruptible {
+  .larger {
+    color: var(--accent);
+  }
+  .interruptible,
+  .short {
     color: var(--warn);
   }
   .size,
   .price {
     line-height: 1.3;
+  }
+  .size:has(.larger + .interruptible) {
+    line-height: 1.15;
   }
   .price,
   .go {
@@ -195,6 +218,20 @@
   }
   .narrow .none {
     visibility: hidden;
+  }
+  .narrow .speed {
+    grid-area: speed;
+    font-size: var(--text-xs);
+  }
+  .narrow .speed span:not(.short)::before {
+    content: attr(data-label) ' ';
+  }
+  .narrow .speed.none {
+    display: none;
+  }
+  .narrow .offer:has(.speed:not(.none)) {
+    grid-template-columns: repeat(2, minmax(0, 1fr)) minmax(0, 1.3fr) minmax(0, 0.8fr);
+    grid-template-areas: 'size size price price' 'image region ingress uptime' 'provider provider speed go';
   }
   .narrow .size {
     grid-area: size;

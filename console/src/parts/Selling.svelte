@@ -1,21 +1,24 @@
 <script lang="ts">
-  // A provider's own page: earnings, utilisation, offers, leases and health.
+  // The summary of a provider's own page: earnings, utilisation, offers, leases and health.
   import Plus from '@lucide/svelte/icons/plus';
   import Tag from '@lucide/svelte/icons/tag';
 
+  import { money } from '../launch/funds';
+  import { ownRates } from '../lib/cards';
   import { DAY, dayOf, lastDays } from '../lib/days';
-  import { decimal, memory, tokens } from '../lib/format';
-  import { isOpen, sum, totalRate } from '../lib/market';
+  import { memory, tokens } from '../lib/format';
+  import { isOpen, sum } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { Polled } from '../lib/polled.svelte';
-  import { POINT, payments, utilisation } from '../lib/selling';
+  import { POINT, fees, utilisation } from '../lib/selling';
   import { t } from '../lib/texts';
-  import type { Selling } from '../lib/types';
+  import type { Earnings, Proposal, Selling } from '../lib/types';
   import Series from '../reserve/Series.svelte';
+  import NetByDay from '../selling/NetByDay.svelte';
   import Card from '../ui/Card.svelte';
   import Chart from '../ui/Chart.svelte';
   import Empty from '../ui/Empty.svelte';
-  import PageHeader from '../ui/PageHeader.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Stat from '../ui/Stat.svelte';
   import Stats from '../ui/Stats.svelte';
   import Amount from './Amount.svelte';
@@ -25,9 +28,12 @@
   import OwnOffer from './OwnOffer.svelte';
   import Reclaims from './Reclaims.svelte';
 
-  let { address }: { address: string } = $props();
+  /** Whether the form of a new offer is open. */
+  let { isPosting = $bindable() }: { isPosting: boolean } = $props();
 
   const EVERY_MS = 5_000;
+  /** A statement reads the chain's logs, and a proposal the whole book. */
+  const RARELY_MS = 30_000;
   const DAYS = 14;
   const RESOURCES = [
     ['vcpus', t.provider.vcpus, String],
@@ -37,19 +43,22 @@
   ] as const;
 
   const selling = new Polled<Selling>('/v1/provider', EVERY_MS);
-  let isPosting = $state(false);
+  const earnings = new Polled<Earnings>(() => `/v1/provider/earnings?from=${dayOf(node.now) - (DAYS - 1) * DAY}`, RARELY_MS);
+  const proposal = new Polled<Proposal>('/v1/provider/proposal', RARELY_MS);
 
   const symbol = $derived(node.status?.symbol ?? '');
   const served = $derived(node.leases.filter((lease) => lease.role === 'provider'));
   const mine = $derived((node.offers ?? []).filter((offer) => offer.mine));
-  const pay = $derived(served.flatMap(payments));
-  const earnedSince = (since: number) => sum(pay.filter(({ at }) => at >= since).map(({ amount }) => amount));
+  const burned = $derived(served.flatMap(fees));
+  const net = $derived(sum(node.leases.map((lease) => BigInt(lease.net_earnings ?? 0))));
+  const today = $derived(earnings.value && (earnings.value.days.find(({ day }) => day === dayOf(node.now))?.net ?? '0'));
+  /** AWS has fixed sizes, and gets no proposal. */
+  const mayStart = $derived(!!proposal.value && !mine.some(ownRates));
 
   /** The plots go through all leases, so they follow the clock in steps. */
   const now = $derived(node.now - (node.now % 10) + 10);
   const days = $derived(lastDays(now - 1, DAYS));
-  const daily = (of: (payment: (typeof pay)[number]) => number) =>
-    days.map((day) => ({ x: day, y: pay.filter(({ at }) => dayOf(at) === day).reduce((all, one) => all + of(one), 0) }));
+  const dailyFees = $derived(days.map((day) => ({ x: day, y: tokens(sum(burned.filter(({ at }) => dayOf(at) === day).map(({ fee }) => fee))) })));
   const used = (part: 'vcpus' | 'memory_mib', capacity: number) =>
     days.map((day) => ({ x: day, y: utilisation(served, part, capacity, day, now) }));
 
@@ -59,39 +68,24 @@
     ),
   );
   const fullest = $derived(resources.toSorted((a, b) => b.held / b.all - a.held / a.all)[0]);
-  const answers = $derived(Object.entries(selling.value?.asks ?? {}).sort(([, a], [, b]) => b - a));
 </script>
 
-<PageHeader title={t.pages.provider} hint={t.provider.hint}>
-  <a class="button" href="#/providers/{address}">{t.provider.profile}</a>
-  <button class="primary" onclick={() => (isPosting = true)}><Plus />{t.provider.newOffer}</button>
-</PageHeader>
-
 <Stats>
-  <Stat label={t.provider.earned} hint={t.provider.earnedHint}><Amount base={earnedSince(0)} /></Stat>
-  <Stat label={t.provider.lastDay} hint={t.provider.lastDays(`${decimal(earnedSince(now - 30 * DAY))} ${symbol}`, 30)}>
-    <Amount base={earnedSince(now - DAY)} />
-  </Stat>
-  <Stat label={t.provider.income} hint={t.provider.leased(served.filter(({ state }) => state === 'active').length)}>
-    <Amount base={totalRate(served) * 3600n} per={t.perHour} />
+  <Stat label={t.provider.net} hint={t.provider.netHint} test="net"><Amount base={net} /></Stat>
+  <Stat label={t.provider.today} hint={earnings.value && t.provider.lastDays(money(earnings.value.net), DAYS)}><Amount base={today} /></Stat>
+  <Stat label={t.provider.unclaimed} hint={t.provider.leased(served.filter(({ state }) => state === 'active').length)}>
+    <Amount base={earnings.value?.unclaimed} />
   </Stat>
   <Stat label={t.provider.utilisation} hint={fullest && t.provider.utilisationHint(fullest.name)} test="utilisation">
     {fullest ? `${Math.round((100 * fullest.held) / fullest.all)} %` : t.none}
   </Stat>
 </Stats>
 
+{#if earnings.problem}<Notice text={earnings.problem} />{/if}
+
 {#if served.length}
   <div class="grid" style:--column="24rem">
-    <Card title={t.provider.daily}>
-      <Chart
-        label={t.provider.daily}
-        kind="bars"
-        x="day"
-        unit={symbol}
-        height={180}
-        series={[{ name: t.provider.earnings, points: daily(({ amount }) => tokens(amount)) }]}
-      />
-    </Card>
+    {#if earnings.value}<NetByDay earnings={earnings.value} {days} />{/if}
     {#if selling.value}
       {const { vcpus, memory_mib } = $derived(selling.value.capacity)}
       <Card title={t.provider.dailyUse}>
@@ -112,12 +106,16 @@
 {/if}
 
 <Card title={t.provider.offers}>
+  {#snippet actions()}
+    {#if mine.length && mayStart}<a class="button small" href="#/provider/start">{t.provider.start.anySize}</a>{/if}
+  {/snippet}
   {#if mine.length}
     <ul>
-      {#each mine as offer (offer.series)}<OwnOffer {offer} />{/each}
+      {#each mine as offer (offer.series)}<OwnOffer {offer} market={proposal.value?.market} />{/each}
     </ul>
   {:else}
     <Empty bare icon={Tag} title={t.provider.noOffers} hint={t.provider.noOffersHint}>
+      <a class="button primary" href="#/provider/start">{t.provider.start.title}</a>
       <button onclick={() => (isPosting = true)}><Plus />{t.provider.newOffer}</button>
     </Empty>
   {/if}
@@ -146,39 +144,13 @@
       <p class="soft">{selling.problem || t.loading}</p>
     {/each}
   </Card>
-  <Card title={t.provider.asks} hint={t.provider.asksHint}>
-    {#if answers.length}
-      <dl class="facts">
-        {#each answers as [answer, times] (answer)}
-          <dt>{t.provider.answers[answer] ?? answer}</dt>
-          <dd class="number">{times}</dd>
-        {/each}
-      </dl>
-    {:else}
-      <p class="soft">{t.provider.noAsks}</p>
-    {/if}
-  </Card>
+  {#if burned.length}
+    <Card title={t.provider.dailyFees} hint={t.provider.feesHint(money(BigInt(node.wallet?.points ?? 0) * POINT))}>
+      <Chart label={t.provider.dailyFees} kind="bars" x="day" unit={symbol} height={140} series={[{ name: t.provider.fees, points: dailyFees }]} />
+    </Card>
+  {/if}
 </div>
-
-{#if pay.length}
-  <Card title={t.provider.dailyFees} hint={t.provider.feesHint(`${decimal(BigInt(node.wallet?.points ?? 0) * POINT)} ${symbol}`)}>
-    <Chart
-      label={t.provider.dailyFees}
-      kind="bars"
-      x="day"
-      unit={symbol}
-      height={140}
-      series={[{ name: t.provider.fees, points: daily(({ fee }) => tokens(fee)) }]}
-    />
-  </Card>
-{/if}
 
 <Health />
 
-{#if isPosting}<NewOffer close={() => (isPosting = false)} />{/if}
-
-<style>
-  dl {
-    grid-template-columns: minmax(0, 1fr) auto;
-  }
-</style>
+{#if isPosting}<NewOffer market={proposal.value?.market} close={() => (isPosting = false)} />{/if}

@@ -26,7 +26,6 @@
   const [by, byName] = $derived(keys.find(([key]) => key === chosen) ?? ['project', t.bills.keys.project]);
   const groups = $derived(grouped(costs, bill.lines, by));
   const total = $derived(tokens(sum(groups.map(({ spent }) => spent))));
-  const hasEarned = $derived(groups.some(({ earned }) => earned));
   const named = (key: string) => (key.startsWith('0x') ? short(key) : key || t.bills.without);
   const share = ({ spent }: Group) => (total > 0 ? Math.max(0, Math.min(100, (100 * tokens(spent)) / total)) : 0);
 
@@ -64,7 +63,6 @@
         <th class="wide">{t.bills.head.share}</th>
         <th class="number wide">{t.bills.head.time}</th>
         <th class="number wide">{t.bills.head.balance}</th>
-        {#if hasEarned}<th class="number">{t.bills.head.earned}</th>{/if}
         <th class="number">{t.bills.head.spent}</th>
       </tr>
     </thead>
@@ -78,7 +76,6 @@
           </td>
           <td class="number wide">{duration(group.seconds)}</td>
           <td class="number wide soft"><Amount base={group.balance} /></td>
-          {#if hasEarned}<td class="number"><Amount base={group.earned} /></td>{/if}
           <td class="number"><b><Amount base={group.spent} /></b></td>
         </tr>
       {/each}

@@ -1,25 +1,24 @@
 <script lang="ts">
   // What other providers ask for a size, with a button that takes it over.
-  import { hourly } from '../lib/format';
+  import { editable, hourly } from '../lib/format';
   import { node } from '../lib/node.svelte';
-  import { suggestPrice } from '../lib/selling';
   import { t } from '../lib/texts';
-  import type { Resources } from '../lib/types';
+  import type { MarketRates, Resources } from '../lib/types';
+  import { marketPrice } from '../selling/rates';
 
   /** `use` gets the price per hour, as it is typed. */
-  let { unit, use }: { unit: Resources; use: (price: string) => void } = $props();
+  let { market, unit, use }: { market: MarketRates | undefined; unit: Resources; use: (price: string) => void } = $props();
 
-  const found = $derived(suggestPrice(node.offers, unit, node.status?.address));
-  const say = (rate: bigint) => `${hourly(rate)} ${node.status?.symbol}${t.perHour}`;
+  const price = $derived(marketPrice(market, unit));
 </script>
 
 <div class="notice info" data-test="suggestion">
-  {#if found}
+  {#if market && price}
     <p>
-      <b>{t.provider.suggested(say(found.median))}</b><br />
-      <small class="soft">{t.provider.basis(found.providers, say(found.lowest), found.isScaled)}</small>
+      <b>{t.provider.suggested(`${hourly(price)} ${node.status?.symbol}${t.perHour}`)}</b><br />
+      <small class="soft">{t.provider.basis(market)}</small>
     </p>
-    <button class="small" onclick={() => use(hourly(found.median).replaceAll(',', ''))}>{t.provider.use}</button>
+    <button class="small" onclick={() => use(editable(price * 3600n))}>{t.provider.use}</button>
   {:else}
     <p>{t.provider.noSuggestion}</p>
   {/if}

@@ -45,7 +45,7 @@ export const launch = {
       disk: (gib: number): string => `${gib} GiB disk`,
       monthly: (amount: string): string => `${amount} for 30 days`,
       custom: 'Custom',
-      customHint: 'Name a minimum, and get the cheapest machine that has it.',
+      customHint: 'Name any size, and get the cheapest machine that has it.',
       fields: { vcpus: 'vCPUs', memory_mib: 'Memory (MiB)', disk_gib: 'Disk (GiB)', gpus: 'GPUs' },
       all: (n: number): string => `Show all ${n} sizes`,
       none: 'Nobody offers a machine for this now.',
@@ -116,6 +116,7 @@ export const launch = {
       misfit: (n: number, why: string): string => `${why}: ${n} ${n === 1 ? 'offer' : 'offers'}`,
       rules: {
         size: 'Too small',
+        speed: 'Slower, or without a measured speed',
         image: 'Without the machine image',
         region: 'In another region',
         uptime: 'Without that promise',

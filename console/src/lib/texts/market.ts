@@ -1,8 +1,27 @@
 // Texts of the market and of its providers.
 
-const counted = (count: number, word: string): string => `${count.toLocaleString('en')} ${word}${count === 1 ? '' : 's'}`;
+import type { OfferSpeed, SpeedFigures } from '../types';
+import { counted } from './counted';
+
+const figures = ({ single, all, vcpus, memory, disk }: SpeedFigures): string =>
+  [`${single} on one vCPU`, vcpus > 1 && `${all} on ${vcpus}`, memory && `memory ${memory} MiB/s`, disk && `disk ${disk} MiB/s`].filter(Boolean).join(', ');
 
 export const market = {
+  speed: {
+    name: 'Speed',
+    figures,
+    short: (single: number): string => `Speed ${single}`,
+    listed: (expected: number, claimed: number): string => (expected < claimed ? `${expected} of ${claimed}` : String(claimed)),
+    value: (value: string, symbol: string): string => `${value} per ${symbol}`,
+    hint: ({ claimed, expected }: OfferSpeed): string =>
+      `Stated: ${figures(claimed)}.${expected.single < claimed.single ? ` This provider has delivered ${expected.single} to your node.` : ''}` +
+      ' The second line is the speed of all vCPUs, divided by the price of an hour.',
+    delivered: (percent: number): string => `${percent} % delivered`,
+    minimum: 'Minimum speed',
+    minimumHint: (fastest: number): string =>
+      `Optional. The measured speed of one vCPU. ${fastest ? `The fastest offer that fits has ${fastest}.` : 'No offer that fits states one.'}`,
+    atLeast: (speed: number): string => `At least ${speed}`,
+  },
   market: {
     hint: 'Live offers from your node’s order book.',
     offers: 'Offers',
@@ -14,7 +33,9 @@ export const market = {
     toNetwork: 'Check the connection',
     vcpus: 'Min. vCPUs',
     memory: 'Min. MiB',
+    disk: 'Min. disk (GiB)',
     gpus: 'Min. GPUs',
+    speed: 'Min. speed',
     region: 'Region',
     image: 'Image',
     ingress: 'Ingress',
@@ -26,10 +47,12 @@ export const market = {
     more: 'More filters',
     clear: 'Clear filters',
     sort: 'Sort by',
-    sorts: { price: 'Price', memory: 'Memory', cpu: 'vCPUs', points: 'Reputation' },
-    head: { size: 'Size', image: 'Image', region: 'Region', ingress: 'Ingress', uptime: 'Uptime', provider: 'Provider', price: 'Price' },
+    sorts: { price: 'Price', speed: 'Speed', value: 'Speed/price', memory: 'Memory', cpu: 'vCPUs', points: 'Reputation' },
+    head: { size: 'Size', speed: 'Speed', image: 'Image', region: 'Region', ingress: 'Ingress', uptime: 'Uptime', provider: 'Provider', price: 'Price' },
     ingresses: new Map([['http', 'HTTP'], ['tcp', 'TCP'], ['domain', 'domains'], ['gateway', 'gateway'], ['functions', 'functions']]),
     available: (units: number): string => `${units} available`,
+    largest: (size: string): string => `up to ${size}`,
+    largestHint: (size: string): string => `Any size up to ${size}. Type a minimum size to see its price.`,
     promised: (uptime: number): string => `${uptime} % SLA`,
     attested: (uptime: string): string => `${uptime} seen`,
     interruptible: (notice: string): string => `Interruptible: ${notice}`,

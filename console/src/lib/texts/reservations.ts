@@ -151,7 +151,7 @@ export const reservations = {
         refund: 'Refund',
         bond: 'Bond locked',
         bond_returned: 'Bond returned',
-        earned: 'Earned',
+        earned: 'Pay after the fee',
       } satisfies Record<ReservationCharge, string>,
     },
   },
