@@ -361,7 +361,9 @@ impl Provide {
 /// Checks the draft's backend as `sublet provider check` does.
 async fn check(context: &Context, draft: &Draft) -> anyhow::Result<()> {
     let owner = identity::owner(&context.home, &draft.config()?)?;
-    let (_, warnings) = Box::pin(host::require_ready(context, &draft.provider()?, owner)).await?;
+    let (_, mut warnings) = Box::pin(host::require_ready(context, &draft.provider()?, owner)).await?;
+    // That one is about this process, and a service has control groups of its own.
+    warnings.retain(|warning| !warning.contains("Delegate=yes") || !is_service(context));
     warnings.iter().for_each(|warning| note!("warning: {warning}"));
     Ok(())
 }
@@ -371,6 +373,11 @@ fn trading_client(context: &Context, node: &Background) -> anyhow::Result<ApiCli
         anyhow::bail!("{why}. `sublet provide` goes on from here once it does");
     }
     Ok(context.client()?)
+}
+
+/// Whether systemd runs the home's node.
+fn is_service(context: &Context) -> bool {
+    background::running(&context.home).is_some_and(|pid| matches!(Launch::of(pid), Launch::Service(_)))
 }
 
 /// Whether the home is that of the Debian package's service.
@@ -398,7 +405,7 @@ async fn report(
 ) -> anyhow::Result<()> {
     let wallet = client.wallet().await?.base;
     let pid = background::running(&context.home);
-    let is_service = pid.is_some_and(|pid| matches!(Launch::of(pid), Launch::Service(_)));
+    let is_service = is_service(context);
     let data = json!({
         "home": context.home.path(), "address": wallet.address, "backend": kind.section(), "offers": offers,
         "deposited": deposited, "free": wallet.free, "changed": changed, "pid": pid, "service": is_service,

@@ -193,7 +193,9 @@ impl UserService {
         // This reloads systemd's units too.
         unit(true).systemctl(&["enable"])?;
         let lingers = child::command("loginctl").args(["--no-ask-password", "enable-linger"]).output();
-        if !lingers.is_ok_and(|said| said.status.success()) {
+        let user = User::from_uid(Uid::current())?.map(|user| user.name).unwrap_or_default();
+        let is_enabled = Path::new("/var/lib/systemd/linger").join(user).is_file();
+        if !is_enabled && !lingers.is_ok_and(|said| said.status.success()) {
             note(
                 "warning: the service runs only while you are logged in, until you run `sudo loginctl enable-linger $USER`",
             );

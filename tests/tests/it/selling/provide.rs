@@ -303,8 +303,8 @@ mod cluster_suite {
         }
         let me = Host::new().await;
         let socket = format!("{SERVER}/unix.socket");
-        let line =
-            me.joining("provide", &["--incus", "--incus-server", &socket, "--incus-network", "sublet8"]);
+        let network = ["--incus-network", "sublet8", "--incus-network-address", "10.77.8.1/24"];
+        let line = me.joining("provide", &[&["--incus", "--incus-server", &socket][..], &network].concat());
         let sold = me.told(&[line.as_slice(), &["--yes"]].concat()).await;
         let traits =
             me.until_heard(&sold["offers"][0]["series"], |traits| traits.contains("image=tiny")).await;

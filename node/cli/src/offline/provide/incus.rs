@@ -39,6 +39,9 @@ pub(super) struct IncusArgs {
     /// The network for leases, which is created if it is missing; by default `sublet0`.
     #[arg(long, requires = "incus", value_name = "NAME", help_heading = "Incus")]
     incus_network: Option<String>,
+    /// The server's address on a new network, such as 10.77.0.1/24; by default the server picks a free one.
+    #[arg(long, requires = "incus", value_name = "CIDR", help_heading = "Incus")]
+    incus_network_address: Option<String>,
 }
 
 impl IncusArgs {
@@ -71,6 +74,7 @@ impl IncusArgs {
             project: self.incus_project.clone().unwrap_or(settings.project),
             storage_pool: self.incus_pool.clone().unwrap_or(settings.storage_pool),
             network: self.incus_network.clone().unwrap_or(settings.network),
+            network_address: self.incus_network_address.clone().or(settings.network_address),
             ..settings
         }
     }
