@@ -29,6 +29,11 @@ async fn long_lease(world: &World) -> anyhow::Result<(Provider<'_>, Buyer<'_>, B
     Ok((ada, buyer, lease))
 }
 
+/// A buyer that hears no peer at all closes a silent machine, and does not reject it.
+async fn add_witness(world: &World) -> anyhow::Result<()> {
+    world.buyer("lou", "").await.map(drop)
+}
+
 async fn schedule(
     node: &Node,
     starts_in: u64,
@@ -208,6 +213,7 @@ fn a_buyer_that_slept_through_the_notice_hears_of_the_window_when_it_wakes_and_w
 fn a_cancellation_reaches_a_buyer_that_was_off_and_excuses_nothing() {
     scenario(async |world| {
         let (ada, buyer, lease) = long_lease(world).await?;
+        add_witness(world).await?;
         let window = schedule(&ada.node, DAY, 4 * HOUR, false).await?;
         buyer.node.kill();
         ada.node.delete(PATH).await?;
@@ -229,6 +235,7 @@ fn a_cancellation_reaches_a_buyer_that_was_off_and_excuses_nothing() {
 fn a_provider_that_overruns_its_window_is_rejected_after_its_end() {
     scenario(async |world| {
         let (ada, _buyer, lease) = long_lease(world).await?;
+        add_witness(world).await?;
         let window = schedule(&ada.node, DAY, 2 * HOUR, false).await?;
         arrive_at(world, window.from).await;
         world.begin_maintenance(&ada.node, window.until);
@@ -245,6 +252,7 @@ fn a_provider_that_overruns_its_window_is_rejected_after_its_end() {
 fn short_notice_and_a_second_window_within_two_weeks_excuse_nothing() {
     scenario(async |world| {
         let (ada, buyer, lease) = long_lease(world).await?;
+        add_witness(world).await?;
         let refusal = schedule(&ada.node, 3 * HOUR, 4 * HOUR, false).await.unwrap_err();
         assert!(refusal.to_string().contains("begin it 21h later"), "{refusal}");
         schedule(&ada.node, 3 * HOUR, 4 * HOUR, true).await?;

@@ -62,14 +62,16 @@ mod selling_suite {
         let mut offer = offer_of(unit(128), RATE, false);
         offer.terms.units = 2;
         post_offer(&provider, &offer).await;
-        net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
-        let buyer =
-            reconfigured(&mut net, "buyer", |text| text + "\n[buyer]\ngive_up_after = \"10s\"\n").await;
+        let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
         until_offers(&buyer, 1).await;
         told(&buyer, &["rent", "--memory", "128MiB", "--name", "web", "--for", "3d", "--yes"]).await;
         in_guest(&buyer, "web", "echo precious >/data/mark && sync").await;
         until_active(&buyer, "web").await;
+        // Only now: a first boot on a busy host can take longer than that.
+        let buyer =
+            reconfigured(&mut net, "buyer", |text| text + "\n[buyer]\ngive_up_after = \"10s\"\n").await;
+        in_guest(&buyer, "web", "true").await;
 
         let schedule = |at| ["provider", "maintenance", "schedule", "--at", at, "--for", "4h"];
         assert!(said(&provider, &schedule("2h")).await.contains("begin it 22h later"));
