@@ -85,7 +85,9 @@ pub(crate) fn window_ahead(outlook: &Outlook, purchase: &Purchase, rate: u64, no
         Reaction::Replace => format!("it is replaced {when} by a machine with an empty disk"),
         Reaction::Migrate | Reaction::Stay => format!("it {otherwise}"),
     };
-    let park = format!("sublet close {name}, and sublet lease revive {name} after the window");
+    // An ended lease has no name.
+    let id: String = purchase.id.to_string().chars().take(10).collect();
+    let park = format!("sublet close {name}, and sublet lease revive {id} after the window");
     let remedy = match (reaction, purchase.disk_retention()) {
         (Reaction::Stay, Some(_)) if now >= window.from => park,
         (Reaction::Stay, Some(_)) => format!("sublet migrate {name}; or on the day before it {park}"),
