@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 
-use crate::row;
+use crate::{IndexKey, Store, StoreError, row};
 
 /// An account to which this node sells nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,11 +31,34 @@ pub struct Tenancy {
     pub holdings: Vec<Holding>,
 }
 
-row!(Tenancy, "tenancies", |row| row
-    .lease
-    .or(row.buyer.map(|it| it.into_word()))
-    .unwrap_or_default()
-    .to_vec());
+const BY_FIRST_END: u8 = 0;
+const BY_LAST_END: u8 = 1;
+
+row!(Tenancy, "tenancies", |row| row.holder().to_vec(), tenancy_keys);
+
+impl Tenancy {
+    /// The tenancies, open or past, with a holding that lasts until `time` or longer.
+    pub fn since(store: &Store, time: u64) -> Result<Vec<Self>, StoreError> {
+        store.lookup(IndexKey::at_least(BY_LAST_END, time))
+    }
+
+    /// Those with a holding that has ended by `time`, or without any. For the largest time, that is all of them.
+    pub fn until(store: &Store, time: u64) -> Result<Vec<Self>, StoreError> {
+        store.lookup(IndexKey::number(BY_FIRST_END, 0)..=IndexKey::number(BY_FIRST_END, time))
+    }
+
+    fn holder(&self) -> B256 {
+        self.lease.or(self.buyer.map(|buyer| buyer.into_word())).unwrap_or_default()
+    }
+}
+
+fn tenancy_keys(tenancy: &Tenancy) -> Vec<IndexKey> {
+    let ends = || tenancy.holdings.iter().map(|holding| holding.last.unwrap_or(u64::MAX));
+    vec![
+        IndexKey::number(BY_FIRST_END, ends().min().unwrap_or(0)),
+        IndexKey::number(BY_LAST_END, ends().max().unwrap_or(0)),
+    ]
+}
 
 /// A time in which an endpoint was held, in Unix seconds of the wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

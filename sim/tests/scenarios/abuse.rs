@@ -114,6 +114,9 @@ fn a_blocked_account_keeps_its_lease_and_gets_no_machine_revival_or_storage_unti
         kim.create_on_market("data", 1).await?;
         sleep(30).await;
         assert_eq!(ada.node.get::<Vec<BlockInfo>>("provider/blocks").await?[0].running, [lease]);
+        let bids: Vec<Value> = kim.node.get("bids").await?;
+        let refused = bids.iter().filter(|bid| bid["declines"].to_string().contains(BLOCKED));
+        assert!(refused.count() > 1, "the bid for storage is declined too: {bids:?}");
 
         kim.order(lease, "close", Value::Null).await?;
         sleep(40).await;
@@ -138,6 +141,26 @@ fn a_machine_of_a_blocked_account_does_not_migrate_here_and_stays_where_it_is() 
         block(&ben, json!({ "account": kim.node.address })).await;
         declined(&kim, id_of(&kim.order(lease, "migrate", json!({})).await?), BLOCKED).await;
         assert_eq!(&*answering(world)[0].host.name, "ada");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_reseller_buys_nothing_for_an_account_that_it_has_blocked() {
+    scenario(async |world| {
+        world.provider("ada", "settle_for_unknown = false").await?;
+        let rex = world.reseller("rex").await?;
+        let bid = json!({ "provider": rex.node.address, "max_activate_within": 600, "max_rate": "1500000000000000" });
+        let (kim, _) = rented(world, bid.clone()).await?;
+        sleep(30).await;
+        block(&rex, json!({ "account": kim.node.address })).await;
+        declined(&kim, kim.rent("db", bid.clone()).await?, BLOCKED).await;
+        assert_eq!(answering(world).len(), 1);
+        rex.node.delete(&format!("provider/blocks/{}", kim.node.address)).await?;
+        let resold = kim.rent("app", bid).await?;
+        world.until("the resold lease", 120, || world.lease(resold).is_active(now())).await?;
+        assert_eq!(world.lease(resold).provider, rex.node.address);
+        assert!(answering(world).iter().any(|machine| &*machine.host.name == "ada"));
         Ok(())
     });
 }

@@ -121,10 +121,7 @@ impl Block {
 fn consequences(blocked: &BlockInfo, command: impl Fn(&str) -> String) -> String {
     let mut lines = vec![format!("{} is blocked, and gets no new lease here", blocked.account)];
     if !blocked.running.is_empty() {
-        lines.push(format!(
-            "{} of its leases run on, and can be topped up. To cut them off:",
-            blocked.running.len()
-        ));
+        lines.push("its leases run on, and can be topped up. To cut them off:".to_owned());
         lines.extend(
             blocked.running.iter().map(|lease| format!("  {}", command(&format!("lease isolate {lease}")))),
         );

@@ -20,7 +20,9 @@ use tokio::time::Instant;
 use super::Request;
 use crate::declines::{busy, decline};
 
-/// Counting reads the whole archive, so it is done this seldom, and only for an ask that would be declined.
+/// Seconds for which a lease counts after its end: 90 days, the half-life of reputation points.
+const COUNTED_FOR: u64 = 90 * 86_400;
+/// Counting reads all those leases, so it is done this seldom, and only for an ask that would be declined.
 const COUNT_EVERY: Duration = Duration::from_secs(300);
 
 /// Who is a newcomer, and what newcomers may lease. `None` is no limit.
@@ -153,11 +155,12 @@ impl Newcomers {
             return Ok(false);
         }
         let mut paid = HashMap::<Address, u64>::new();
-        // Storage is too cheap to prove anything.
-        for promise in self.core.store.all_and_past::<Promise>()?.iter().filter(|one| !one.is_storage()) {
-            if let Some(lease) = self.core.store.find::<ChainLease>(promise.id.as_slice())? {
-                let sum = paid.entry(promise.bid.order.buyer).or_default();
-                *sum = sum.saturating_add(paid_seconds(&lease, self.core.now()));
+        let now = self.core.now();
+        for lease in self.core.store.leases_since(now.saturating_sub(COUNTED_FOR))? {
+            // Storage is too cheap to prove anything, and leases that this node has bought have no promise.
+            if self.core.store.find::<Promise>(lease.id.as_slice())?.is_some_and(|it| !it.is_storage()) {
+                let sum = paid.entry(lease.view.buyer).or_default();
+                *sum = sum.saturating_add(paid_seconds(&lease, now));
             }
         }
         paid.retain(|_, seconds| *seconds >= self.limits.established_after.as_secs());

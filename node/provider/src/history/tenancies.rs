@@ -161,12 +161,9 @@ impl Tenancies {
 
     /// Forgets the holdings that ended before `since`. The largest time forgets those that last, too.
     pub(super) fn prune(&self, since: u64) -> Result<(), StoreError> {
-        for mut tenancy in self.store.all_and_past::<Tenancy>()? {
-            let count = tenancy.holdings.len();
+        for mut tenancy in Tenancy::until(&self.store, since)? {
             tenancy.holdings.retain(|it| it.last.unwrap_or(u64::MAX) > since);
-            if tenancy.holdings.len() < count {
-                self.replace(&tenancy)?;
-            }
+            self.replace(&tenancy)?;
             if tenancy.holdings.is_empty() {
                 self.store.remove::<Tenancy>(&tenancy.key())?;
             }
@@ -178,7 +175,7 @@ impl Tenancies {
     pub(super) fn find(&self, complaint: &Complaint) -> Result<(Vec<Sighting>, Vec<Sighting>), StoreError> {
         let mut sightings = Vec::new();
         let mut machines = Vec::new();
-        for tenancy in self.store.all_and_past::<Tenancy>()? {
+        for tenancy in Tenancy::since(&self.store, complaint.from)? {
             for holding in tenancy.holdings.iter().filter(|it| complaint.overlaps(it.first, it.last)) {
                 if holding.endpoint == HeldEndpoint::Machine {
                     machines.push(sighting(&tenancy, holding, false));
@@ -304,9 +301,9 @@ mod tests {
         assert_eq!(who(&all, "203.0.113.7", NOON + 50), [(1, false)]);
         assert_eq!(who(&all, "203.0.113.7:30001", NOON + 50), []);
         all.prune(NOON + 150).unwrap();
-        assert_eq!(all.store.all_and_past::<Tenancy>().unwrap().len(), 1);
+        assert_eq!(Tenancy::since(&all.store, 0).unwrap().len(), 1);
         all.prune(u64::MAX).unwrap();
-        assert_eq!(all.store.all_and_past::<Tenancy>().unwrap(), []);
+        assert_eq!(Tenancy::since(&all.store, 0).unwrap(), []);
     }
 
     #[test]
