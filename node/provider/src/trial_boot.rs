@@ -272,7 +272,8 @@ impl TrialBoots {
         }
         let speed = self.machine().measure(trial.order.lease, access, trial.size.vcpus).await?;
         tracing::info!(%speed, "measured the speed of this host");
-        Ok(self.core.store.put_meta(key, &Measured::of(speed, self.core.now()))?)
+        let measured = Measured::read(&self.core.store, key)?.with_result(speed, self.core.now());
+        Ok(self.core.store.put_meta(key, &measured)?)
     }
 
     /// An image must pass in each region that takes it, as a lease may get any of them.

@@ -14,6 +14,8 @@ use sublet_store::{Store, StoreError};
 
 /// A result is renewed after so many seconds: hardware changes, and the host may have been busy.
 const RENEW_AFTER: u64 = 30 * 86_400;
+/// The first result is renewed sooner, as a new host is often busy with its own set-up.
+const RENEW_FIRST_AFTER: u64 = 86_400;
 /// The pause after a test without a result, seconds. It doubles up to [`RENEW_AFTER`], since a cloud bills each attempt.
 const FIRST_PAUSE: u64 = 3_600;
 /// A rate card's unit is enlarged to at most so many vCPUs, with so many MiB for each.
@@ -54,8 +56,9 @@ impl Measured {
         Self { due_at: now.saturating_add(pause), failures: self.failures.saturating_add(1), ..self }
     }
 
-    pub(super) fn of(speed: Speed, now: u64) -> Self {
-        Self { speed: Some(speed), due_at: now.saturating_add(RENEW_AFTER), failures: 0 }
+    pub(super) fn with_result(self, speed: Speed, now: u64) -> Self {
+        let pause = if self.speed.is_some() { RENEW_AFTER } else { RENEW_FIRST_AFTER };
+        Self { speed: Some(speed), due_at: now.saturating_add(pause), failures: 0 }
     }
 }
 
@@ -87,9 +90,16 @@ mod tests {
     }
 
     #[test]
+    fn a_result_is_renewed_after_a_day_and_then_every_month() {
+        let speed = Speed::new(500, 500, 1);
+        let first = Measured::default().with_result(speed, 0);
+        assert!(Measured::default().is_due(0) && !first.is_due(86_399) && first.is_due(86_400));
+        assert_eq!(first.attempted(0).with_result(speed, 0).due_at, RENEW_AFTER);
+    }
+
+    #[test]
     fn failed_tests_are_repeated_ever_more_rarely_and_keep_the_last_result() {
-        let first = Measured::of(Speed::new(500, 500, 1), 0);
-        assert!(Measured::default().is_due(0) && !first.is_due(RENEW_AFTER - 1) && first.is_due(RENEW_AFTER));
+        let first = Measured::default().with_result(Speed::new(500, 500, 1), 0);
         let all: Vec<_> = std::iter::successors(Some(first), |it| Some(it.attempted(0))).take(99).collect();
         assert_eq!([1, 2, 3, 98].map(|nth| all[nth].due_at / 3_600), [1, 2, 4, 720]);
         assert_eq!(all[98].speed, first.speed);
