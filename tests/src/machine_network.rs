@@ -29,6 +29,8 @@ use crate::{
 const ROUNDS: usize = 5;
 const BLOCK_BYTES: u32 = 128 << 10;
 const BLOCKS: u32 = 1_024;
+/// The user-mode network is there for comparison, and would take minutes for as many.
+const FEW_BLOCKS: u32 = 64;
 /// The share of a plain tap's throughput that a machine should have.
 const AIM: f64 = 0.8;
 const LEASE: B256 = B256::repeat_byte(0xbe);
@@ -86,9 +88,9 @@ async fn compare([plain, tap, user_mode]: &[Guest; 3]) -> anyhow::Result<Vec<Val
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             rounds.push([
-                plain.mbps(transfer).await?,
-                tap.mbps(transfer).await?,
-                user_mode.mbps(transfer).await?,
+                plain.mbps(transfer, BLOCKS).await?,
+                tap.mbps(transfer, BLOCKS).await?,
+                user_mode.mbps(transfer, FEW_BLOCKS).await?,
             ]);
         }
         let middle = |key: fn(&[f64; 3]) -> f64| key(&median(rounds.clone(), key));
@@ -162,20 +164,20 @@ impl Guest {
         Ok(self)
     }
 
-    async fn mbps(&self, transfer: Transfer) -> anyhow::Result<f64> {
-        let produce = format!("dd if=/dev/zero bs={BLOCK_BYTES} count={BLOCKS}");
+    async fn mbps(&self, transfer: Transfer, count: u32) -> anyhow::Result<f64> {
+        let produce = format!("dd if=/dev/zero bs={BLOCK_BYTES} count={count}");
         let consume = format!("dd of=/dev/null bs={BLOCK_BYTES}");
         let (line, blocks) = match transfer {
-            Transfer::ToPort => (consume, BLOCKS),
+            Transfer::ToPort => (consume, count),
             Transfer::FromPort => (produce, 0),
             Transfer::Download => {
-                (format!("nc {SERVER} {SOURCE} -e {consume} count={BLOCKS} iflag=fullblock"), 0)
+                (format!("nc {SERVER} {SOURCE} -e {consume} count={count} iflag=fullblock"), 0)
             }
             Transfer::Upload => (format!("nc {SERVER} {SINK} -e {produce}"), 0),
         };
         let began = Instant::now();
         self.run(&line, blocks).await?;
-        Ok(f64::from(BLOCKS) * f64::from(BLOCK_BYTES) * 8.0 / 1e6 / began.elapsed().as_secs_f64())
+        Ok(f64::from(count) * f64::from(BLOCK_BYTES) * 8.0 / 1e6 / began.elapsed().as_secs_f64())
     }
 
     /// Runs a line with so many blocks as its input, and reads all of its output.

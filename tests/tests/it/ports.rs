@@ -112,8 +112,8 @@ async fn ports_open_and_close(buyer: &NodeProcess, lease: B256) {
     assert!(client.connect_to(lease, 81).await.is_err());
     let open = told(buyer, &["lease", "open-port", "web1", "80", "81"]).await;
     assert_eq!(open, json!({ "tcp": [80, 81], "udp": [] }));
-    let udp = ask(buyer, &["lease", "open-port", "web1", "53/udp"]).await;
-    assert!(udp.stderr.contains("stop it, open the port, and start it"), "{}", udp.stderr);
+    assert_eq!(told(buyer, &["lease", "open-port", "web1", "53/udp"]).await["udp"], json!([53]));
+    told(buyer, &["lease", "close-port", "web1", "53/udp"]).await;
     assert!(page(client.connect_to(lease, 81).await.unwrap()).await.ends_with("it works\n"));
 
     let place = ask(buyer, &["lease", "publish", "web1", "81"]).await.stdout;

@@ -230,6 +230,9 @@ async fn survives_its_uplink(machine: &Machine) {
 }
 
 mod long_suite {
+    use sublet_adapter::backend::PortChanges as _;
+    use sublet_market::ports::PortChange;
+
     use super::*;
 
     #[test]
@@ -285,6 +288,7 @@ mod long_suite {
     }
 
     async fn reaches_ports(tap: TapConfig) {
+        let has_tap = tap.enabled;
         let machine = Machine::start_on(tap, |_, order| order.manifest.ports = vec![8080]).await;
         let serve = "echo 'read line; echo \"got $line\"' >/tmp/serve
         for port in 8080 8081
@@ -305,6 +309,10 @@ mod long_suite {
         let mut ssh = machine.host.connect(machine.lease, 22).await.unwrap();
         timeout(SOON, ssh.read_exact(&mut greeting)).await.unwrap().unwrap();
         assert_eq!(&greeting, b"SSH-");
+        let mut change = PortChange::default();
+        change.open.udp.insert(53);
+        let opened = machine.host.change_ports(machine.lease, &change).await;
+        assert_eq!(opened.is_ok(), has_tap, "a restricted QEMU would drop the answers: {opened:?}");
         let closed = machine.host.connect(machine.lease, 8081).await.err().unwrap();
         assert_eq!(closed.kind(), ErrorKind::Permanent, "{closed}");
         let outside = probe(&machine, &["10.0.2.2 22", "10.0.3.2 22", "192.0.2.2 22"]).await;
