@@ -33,6 +33,8 @@ pub(crate) struct Account {
     pub(crate) budget_per_day: Option<i128>,
     /// From each backup to its restore. Its node has lost what it recorded in these times, and nothing else.
     pub(crate) gaps: Vec<RangeInclusive<u64>>,
+    /// Transactions that a script has sent with its node's key.
+    pub(crate) sent_beside_node: u64,
     /// When each subject was last among the node's conditions.
     pub(crate) told: BTreeMap<String, u64>,
     /// The last time at which its node or host could not work.

@@ -38,7 +38,11 @@ impl World {
         let wei = if before.wei == 0 && after.wei > 0 { i128::try_from(AMPLE_GAS)? } else { before.wei };
         let is_gas_right = match gas.unrecorded {
             0 => i128::try_from(gas.wei.0)? == wei - after.wei,
-            _ => !self.model().account(node.address).gaps.is_empty(),
+            unrecorded => {
+                let mut model = self.model();
+                let account = model.account(node.address);
+                unrecorded == account.sent_beside_node || !account.gaps.is_empty()
+            }
         };
         if sums != changes || !is_gas_right || gas.transactions + gas.unrecorded != after.nonce - before.nonce
         {

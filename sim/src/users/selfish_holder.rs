@@ -86,6 +86,7 @@ async fn issue(world: &World, node: &Node, boundary: u64) -> anyhow::Result<u32>
     let chain = connect(world, node, &node.host.name).await?;
     send(node, &chain, ReservationCall::Approve { amount: terms.total_bond() }).await?;
     send(node, &chain, ReservationCall::Issue(terms)).await?;
+    world.model().account(node.address).sent_beside_node += 2;
     // That also tells the node of it.
     let issued: Vec<IssuedInfo> = node.get("provider/reservations").await?;
     Ok(issued.last().context("no series")?.series.number)

@@ -5,7 +5,7 @@ mod selling_suite {
     use sublet::devnet::market::{BUYER_FUNDS, SELLERS, add_seller, deposit};
     use sublet_tests::{command::until, images};
 
-    use crate::support::{SOON, ask, devnet, metrics_page, told, until_active, until_offers};
+    use crate::support::{SOON, api_address, ask, devnet, told, until_active};
 
     fn amount(value: &Value) -> i128 {
         value.as_str().unwrap().parse().unwrap()
@@ -17,7 +17,6 @@ mod selling_suite {
         let (seller, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
-        until_offers(&buyer, 1).await;
         let before = told(&seller, &["wallet", "balance"]).await;
         let statement = async |free: &Value| {
             let confirmed = until("the statement reaches the newest balance", SOON, async || {
@@ -30,6 +29,10 @@ mod selling_suite {
 
         // The buyer closes the first lease, and the provider gives the second up.
         for closer in [&buyer, &seller] {
+            let is_free = until("the unit is on offer", SOON, async || {
+                Ok(told(&buyer, &["offer", "list"]).await[0]["units"].as_u64().filter(|units| *units > 0))
+            });
+            is_free.await.unwrap();
             let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
             let id = rented["id"].as_str().unwrap();
             until_active(&seller, id).await;
@@ -53,11 +56,13 @@ mod selling_suite {
         let status: Value =
             serde_json::from_str(&ask(&seller, &["-o", "json", "status"]).await.stdout).unwrap();
         assert_eq!(status["earnings"]["net"], earnings["net"]);
-        let metrics = metrics_page(seller.home().path()).await;
+        let url = format!("http://{}/metrics", api_address(seller.home().path()));
+        let request = reqwest::Client::builder().no_proxy().build().unwrap().get(url);
+        let page = request.bearer_auth(&*seller.home().metrics_token().unwrap()).send().await.unwrap();
+        let metrics = page.text().await.unwrap();
         assert!(metrics.contains("sublet_wallet_forfeited_ctk_total 0.012"), "{metrics}");
         let text = ask(&seller, &["provider", "earnings"]).await.stdout;
         assert!(text.contains("= net earnings") && text.contains("bonds forfeited"), "{text}");
-        println!("{text}\n{}", ask(&seller, &["status"]).await.stdout);
         net.down().await.unwrap();
     }
 }
