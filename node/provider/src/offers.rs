@@ -8,6 +8,7 @@ mod generated;
 mod private;
 mod rate_card;
 mod templates;
+mod trait_limit;
 
 use std::{collections::HashMap, sync::Arc, time::UNIX_EPOCH};
 

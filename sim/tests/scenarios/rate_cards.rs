@@ -84,7 +84,7 @@ fn a_new_price_moves_all_rates_and_new_rates_move_the_price() {
         sleep(5).await;
         assert_eq!(card(&provider).await.rates, Rates::new(RATE, RATE, RATE / 4));
         provider.node.post(&path, json!({ "rates": Rates::new(RATE / 4, 0, 0) })).await?;
-        let (_buyer, lease) = rented(world, of_size(size(2, 4_096, 50))).await?;
+        let (_buyer, lease) = rented(world, json!({ "unit": size(2, 4_096, 50) })).await?;
         assert_eq!(world.lease(lease).rate, RATE / 2);
         let refusal = provider.node.post(&path, json!({ "rates": Rates::default() })).await.unwrap_err();
         assert!(refusal.to_string().contains("the smallest machine is free"), "{refusal}");

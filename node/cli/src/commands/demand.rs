@@ -5,7 +5,10 @@ use sublet_api::{
     demand::{self as api, DemandWanted},
     types::Amount,
 };
-use sublet_market::amount::format_hourly;
+use sublet_market::{
+    Resources,
+    amount::{format_gib, format_hourly},
+};
 
 use crate::{
     context::Context,
@@ -31,13 +34,19 @@ impl Demand {
     }
 }
 
+/// Rows differ by their disks too, which the short form of a size leaves out.
+fn size(size: &Resources, room: Room) -> String {
+    let disk = (!room.is_wide()).then(|| format!(" {}", format_gib(size.disk_gib)));
+    values::size(size, room) + &disk.unwrap_or_default()
+}
+
 fn text(room: Room, demand: &api::Demand) -> String {
     let Some(since) = demand.since else {
         return "no bids seen: a node sees only those that are posted while it runs, in the regions that it follows".to_owned();
     };
     let hourly = |rate: Amount| format_hourly(u64::try_from(rate.0).unwrap_or(u64::MAX));
     let table = Table::within(room, &demand.sizes)
-        .column("size", |it| values::size(&it.size, room))
+        .column("size", |it| size(&it.size, room))
         .column("bids", |it| it.outcomes.total())
         .column("won", |it| it.outcomes.won)
         .column("lost on price", |it| it.outcomes.lost_on_price)

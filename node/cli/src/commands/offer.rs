@@ -16,6 +16,7 @@ use super::{
 use crate::{
     ask::despite,
     context::Context,
+    explicit::Explicit,
     values::{self, UnitArgs},
 };
 
@@ -56,10 +57,13 @@ pub(crate) enum Offer {
 #[derive(Debug, Args)]
 pub(crate) struct Post {
     #[command(flatten)]
+    explicit: Explicit,
+    #[command(flatten)]
     unit: UnitArgs,
-    /// Number of units for sale; by default 1, and with a rate card as many as fit.
-    #[arg(long, value_parser = values::units, value_name = "N", help_heading = "Machine")]
-    units: Option<u32>,
+    /// Number of units for sale. With a rate card, the default is as many as fit.
+    #[arg(long, default_value = "1", value_parser = values::units)]
+    #[arg(value_name = "N", help_heading = "Machine")]
+    units: u32,
     /// Sell this much backup storage instead of machines, such as 500GiB.
     ///
     /// A unit is then one GiB, and the defaults are a bond of 1d and leases of up to 366d.
@@ -131,15 +135,15 @@ impl Post {
             let rates;
             (rates, price_per_second, policy.price) = rate_card::resolve(prices, &unit)?;
             self.traits.push(rates.to_trait());
-            if self.units.is_none() {
-                self.units = Some(client.selling().await?.capacity.units_of(&unit).max(1));
+            if !self.explicit.has("units") {
+                self.units = client.selling().await?.capacity.units_of(&unit).max(1);
             }
         }
         self.traits.extend(self.interruptible.map(|notice| format!("{}={notice}s", interruptible::TRAIT)));
         self.traits.extend(self.storage.map(|_| storage::TRAIT.to_owned()));
         let terms = OfferTerms {
             unit: if self.storage.is_some() { storage::UNIT } else { self.unit.resources() },
-            units: self.storage.or(self.units).unwrap_or(1),
+            units: self.storage.unwrap_or(self.units),
             price_per_second,
             bond_seconds: self.bond,
             min_duration: self.min_duration,

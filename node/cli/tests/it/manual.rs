@@ -21,7 +21,7 @@ const PLACES: [(&str, &str); 7] = [
 ];
 
 /// Other words for an address.
-const ACCOUNTS: [&str; 6] = ["0xKEY", "ORG", "COLLEAGUE", "ADA", "BEN", "CLEO"];
+const ACCOUNTS: [&str; 7] = ["0xKEY", "PROVIDER", "ORG", "COLLEAGUE", "ADA", "BEN", "CLEO"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()

@@ -326,7 +326,8 @@ fn info_of(
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
     let warning = match purchase {
         Some(purchase) => warning(records, &lease, purchase),
-        None => providers_warning(records, &lease, promise.as_ref(), *is_reclaiming).filter(|_| lease.end.is_none()),
+        None => providers_warning(records, &lease, promise.as_ref(), *is_reclaiming)
+            .filter(|_| lease.end.is_none()),
     };
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());

@@ -11,7 +11,7 @@ use sublet_core::EngineError;
 use sublet_market::offer_policy::OfferPolicy;
 use sublet_store::{OfferTemplate, is_sublet};
 
-use super::{Offers, templates::within_limit};
+use super::{Offers, trait_limit::within_limit};
 
 /// The series of a generated offer.
 fn series_of(name: &str) -> u64 {

@@ -9,7 +9,7 @@ use sublet_market::{
     storage,
 };
 
-use super::templates::within_limit;
+use super::trait_limit::within_limit;
 
 /// The backend whose sizes are instance types, each with a price of its own.
 const FIXED_SIZES: &str = "aws";

@@ -1,23 +1,20 @@
 //! Posts, changes and cancels the templates from which offers are signed.
 
-use std::collections::BTreeSet;
-
 use sublet_adapter::backend::offer_traits;
 use sublet_core::{EngineError, error::ProviderError, random};
 use sublet_market::{
     OfferTerms, Order as _, Shard, Traits,
     interruptible::{is_interruptible, notice_of},
-    limits::MAX_TRAITS,
     offer_policy::OfferPolicy,
     rate_card::Rates,
     shard::regions_of,
     speed::is_speed_trait,
     storage,
-    traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
+    traits::MAINTENANCE,
 };
 use sublet_store::{OfferTemplate, is_sublet};
 
-use super::{Offers, rate_card};
+use super::{Offers, rate_card, trait_limit::within_limit};
 
 #[derive(Debug, thiserror::Error)]
 #[error("the trait {0} states a speed, which this node measures in its trial boots: leave it out")]
@@ -195,22 +192,6 @@ impl Offers {
         }
         Ok(())
     }
-}
-
-/// The traits of an offer. Those that only help buyers give way where there are too many: one place is kept for the arbiter.
-pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Traits, EngineError> {
-    let mut traits: BTreeSet<String> = traits.collect();
-    for optional in [
-        sublet_market::route::ROUTES.to_owned(),
-        TAKES_BUILDS.to_owned(),
-        format!("{LIVE}="),
-        format!("{MAINTENANCE}="),
-    ] {
-        if traits.len() >= MAX_TRAITS {
-            traits.retain(|one| !one.starts_with(&optional));
-        }
-    }
-    Traits::new(traits).map_err(EngineError::input)
 }
 
 fn no_such_offer(series: u64) -> EngineError {
