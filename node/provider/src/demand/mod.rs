@@ -37,6 +37,8 @@ const MAX_BIDS: usize = 2_000;
 const MAX_OF_ONE: usize = MAX_BIDS / 10;
 /// Bids that one pass judges. In a flood the rest wait, or go unrecorded.
 const MAX_PER_PASS: usize = 64;
+/// Bids of the book that one pass looks at, so that a flood does not keep the book locked.
+const MAX_SCANNED: usize = 4_096;
 const WRITE_EVERY: Duration = Duration::from_secs(30);
 /// The store's key of the bids.
 const KEY: &str = "demand";
@@ -127,7 +129,11 @@ impl Demand {
                 && [Address::ZERO, own].contains(&bid.provider)
                 && entry.spec.unit != storage::UNIT
         };
-        let new = book.bids_in_any_order().filter(is_for_us).filter(|entry| judged.insert(entry.digest));
+        let new = book
+            .bids_in_any_order()
+            .take(MAX_SCANNED)
+            .filter(is_for_us)
+            .filter(|entry| judged.insert(entry.digest));
         let with_buyer = |entry: &BidEntry| {
             (entry.clone(), book.maker(&entry.bid.order.buyer).copied().unwrap_or_default())
         };
