@@ -110,5 +110,9 @@ mod selling_suite {
         let internet = Internet::connect().unwrap();
         tokio::runtime::Runtime::new().unwrap().block_on(Box::pin(complain()));
         drop(internet);
+        crate::support::passed(
+            "selling",
+            "complaints in both directions lead to the lease also after its end and a restart",
+        );
     }
 }

@@ -64,5 +64,9 @@ mod selling_suite {
         let text = ask(&seller, &["provider", "earnings"]).await.stdout;
         assert!(text.contains("= net earnings") && text.contains("bonds forfeited"), "{text}");
         net.down().await.unwrap();
+        crate::support::passed(
+            "selling",
+            "the statement and status equal the change in the balance and in gas",
+        );
     }
 }

@@ -109,5 +109,9 @@ mod selling_suite {
         );
         assert_eq!(told(&buyer, &["lease", "show", "web"]).await["state"], "active");
         net.down().await.unwrap();
+        crate::support::passed(
+            "selling",
+            "a machine outlives four hours of maintenance that were announced two days ahead",
+        );
     }
 }

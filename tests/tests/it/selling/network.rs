@@ -80,6 +80,10 @@ mod selling_suite {
             assert_eq!(said, "hello\n");
         }
         machine.end().await;
+        crate::support::passed(
+            "selling",
+            "of 256 connections at once none waits for a retransmission or starts a process",
+        );
     }
 
     #[test]
@@ -107,6 +111,7 @@ mod selling_suite {
             assert_eq!(probe(&machine, &public).await, each(&public, "nothing"));
             machine.end().await;
         });
+        crate::support::passed("selling", "a guest reaches the ipv6 internet but not the site of its host");
     }
 
     #[test]
@@ -134,6 +139,10 @@ mod selling_suite {
             until("the router is not started again", SOON, reaches).await.unwrap();
             machine.end().await;
         });
+        crate::support::passed(
+            "selling",
+            "the router gives a lease passes refusals on and is replaced when it dies",
+        );
     }
 
     #[test]
@@ -167,5 +176,6 @@ mod selling_suite {
                 assert_eq!(machine.host.take_flows().await.unwrap(), []);
             }
         });
+        crate::support::passed("selling", "what a machine has contacted is known after it has ended");
     }
 }

@@ -50,5 +50,9 @@ mod selling_suite {
         assert!(shown.contains("stated speed") && shown.contains("% of that"), "{shown}");
         println!("{}\n{table}\n{}\n{shown}", offers[0].terms.traits, refused.stderr);
         net.down().await.unwrap();
+        crate::support::passed(
+            "selling",
+            "an offer states its measured speed and a buyer chooses by it and checks it",
+        );
     }
 }
