@@ -17,7 +17,7 @@ use super::dollars;
 use crate::formats;
 
 /// A price is far if it differs by more than this factor. The smallest slip, a day for an hour, is one of 24.
-const FAR: u64 = 10;
+pub(crate) const FAR: u64 = 10;
 const REMEDY: &str = "check its currency and its unit of time";
 
 /// The warnings for a provider's price of a unit: a `fixed` one in base units a second, or a rule.

@@ -31,7 +31,7 @@ pub(crate) mod leases;
 pub(crate) mod logs;
 pub(crate) mod machine;
 mod maintenance;
-mod market_price;
+pub(crate) mod market_price;
 pub(crate) mod mcp;
 pub(crate) mod migrate;
 pub(crate) mod money;

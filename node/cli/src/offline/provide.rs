@@ -37,7 +37,7 @@ use super::{
     doctor, host,
     init::aws::AwsArgs,
     join::{MarketArgs, WalletArgs, make_home, passphrase_of},
-    restart::{self, Launch},
+    restart::{self, Launch, is_service},
     setup::Setup,
     up,
 };
@@ -141,7 +141,7 @@ impl Provide {
 
     /// What the home is to be made of, unless there is one. It gets no backend yet.
     async fn new_home(&self, context: &Context) -> anyhow::Result<Option<Setup>> {
-        if context.home.config().exists() {
+        if context.home.has_node() {
             self.market.require_own(&context.home).await?;
             return Ok(None);
         }
@@ -373,11 +373,6 @@ fn trading_client(context: &Context, node: &Background) -> anyhow::Result<ApiCli
         anyhow::bail!("{why}. `sublet provide` goes on from here once it does");
     }
     Ok(context.client()?)
-}
-
-/// Whether systemd runs the home's node.
-fn is_service(context: &Context) -> bool {
-    background::running(&context.home).is_some_and(|pid| matches!(Launch::of(pid), Launch::Service(_)))
 }
 
 /// Whether the home is that of the Debian package's service.

@@ -75,6 +75,11 @@ pub(super) enum Launch {
     Foreground,
 }
 
+/// Whether systemd runs the home's node.
+pub(super) fn is_service(context: &Context) -> bool {
+    background::running(&context.home).is_some_and(|pid| matches!(Launch::of(pid), Launch::Service(_)))
+}
+
 impl Launch {
     pub(super) fn of(pid: i32) -> Self {
         let arguments = arguments_of(pid);

@@ -18,7 +18,7 @@ use sublet_keys::Stored;
 
 use super::{
     background::{self, Background},
-    restart::{Launch, Unit},
+    restart::{Launch, Unit, is_service},
 };
 use crate::{
     context::{Context, default_home},
@@ -158,7 +158,7 @@ impl UserService {
     /// The service that a home is to get; `None` if one runs its node already. Refuses one that could not start.
     pub(super) fn plan(context: &Context) -> anyhow::Result<Option<Self>> {
         let home = &context.home;
-        if background::running(home).is_some_and(|pid| matches!(Launch::of(pid), Launch::Service(_))) {
+        if is_service(context) {
             return Ok(None);
         }
         if home.path() == Path::new(PACKAGE_HOME) {

@@ -19,6 +19,7 @@ use super::announced;
 use crate::{
     commands::{
         dollars,
+        market_price::FAR,
         rate_card::{self, RateArgs},
     },
     errors::refuse,
@@ -29,8 +30,6 @@ use crate::{
 
 /// The keys of the traits that a provider states, and that an offer keeps when it is replaced. The node adds the host's anew.
 const STATED: [&str; 4] = ["region", "uptime", "interruptible", card::UP_TO];
-/// A price is far from the market's if it differs by more than this factor, as for `sublet offer post`.
-const FAR: u64 = 10;
 
 /// The offer. What is not given stays as it is, or comes from the market.
 #[derive(Debug, Args)]
