@@ -2,6 +2,7 @@
 //!
 //! - [`home`]: the directory of a node, its files and secrets;
 //! - [`wall`]: the wall clock of this host, and whether it fits the chain's;
+//! - [`time_text`]: times as people and other programs write them;
 //! - [`ssh`]: how rented machines are logged in to;
 //! - [`certificate`]: how others log in to them, for some minutes;
 //! - [`ssh_config`]: how other programs reach them by ssh;
@@ -49,5 +50,6 @@ pub mod ssh;
 pub mod ssh_config;
 pub mod tar_index;
 pub mod text_file;
+pub mod time_text;
 pub mod unpack;
 pub mod wall;

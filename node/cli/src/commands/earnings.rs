@@ -1,13 +1,12 @@
 //! `sublet provider earnings`: what was earned in a period, and how that adds up to the change in the balance.
 
-use std::time::UNIX_EPOCH;
-
 use anyhow::Context as _;
 use clap::Args;
 use sublet_api::{
     earnings::{Earnings, EarningsLine, EarningsWanted, GasPaid},
     types::{Amount, Change},
 };
+use sublet_base::time_text;
 use sublet_market::amount::{about, format_about};
 
 use super::dollars;
@@ -39,10 +38,8 @@ pub(crate) struct Options {
 
 /// Unix seconds. A day stands for its midnight.
 fn moment(text: &str) -> anyhow::Result<u64> {
-    let midnight = || humantime::parse_rfc3339_weak(&format!("{text}T00:00:00Z"));
-    let read = humantime::parse_rfc3339_weak(text).or_else(|_| midnight());
-    let seconds = read.ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_secs());
-    seconds.context("give a day such as 2026-11-05, or a time in UTC such as 2026-11-05T14:00:00Z")
+    time_text::in_utc_by_default(text)
+        .context("give a day such as 2026-11-05, or a time in UTC such as 2026-11-05T14:00:00Z")
 }
 
 impl Options {

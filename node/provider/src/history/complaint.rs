@@ -2,15 +2,13 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
+use sublet_base::time_text;
 use sublet_market::route;
 
 /// Clocks differ, and complaints round.
 const DEFAULT_WITHIN: u32 = 300;
 /// Enough for a complaint that gives only the day, in any zone. It bounds the files that a search reads.
 const MAX_WITHIN: u32 = 2 * 86_400;
-/// Smaller numbers are dates or years, rather than Unix seconds; larger ones are milliseconds.
-const UNIX_SECONDS: std::ops::Range<u64> = 1_000_000_000..100_000_000_000;
 
 /// What a complaint names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +31,9 @@ pub enum ComplaintError {
         "{0:?} is no address, host name or URL: write 203.0.113.7:443, [2001:db8::7]:443 or shop.example.org"
     )]
     Endpoint(String),
-    #[error("{0:?} is no time with a zone: write 2027-01-08T10:15:00Z, or 2027-01-08T11:15:00+01:00")]
+    #[error(
+        "{0:?} is no time with a zone: write 2027-01-08T10:15:00Z, or 2027-01-08T11:15:00+01:00 as `date -Is` does"
+    )]
     Time(String),
     #[error("{0:?} lies in the future: check its zone, and this host's clock")]
     Future(String),
@@ -62,7 +62,8 @@ impl Complaint {
         let at = if text == "now" {
             now
         } else {
-            seconds(text).ok_or_else(|| ComplaintError::Time(text.into()))?
+            // A time without a zone would be a guess.
+            time_text::with_zone(text).ok_or_else(|| ComplaintError::Time(text.into()))?
         };
         let from = at.saturating_sub(within.into());
         if from > now {
@@ -109,26 +110,6 @@ pub(super) fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
     (is_name || host.parse::<IpAddr>().is_ok()).then(|| (canonical(host), port.or(of_scheme)))
 }
 
-/// Reads RFC 3339, RFC 2822, the Common Log Format and Unix seconds. A time without a zone would be a guess.
-fn seconds(text: &str) -> Option<u64> {
-    if let Ok(seconds) = text.split('.').next()?.parse::<u64>() {
-        return UNIX_SECONDS.contains(&seconds).then_some(seconds);
-    }
-    let text = text.trim_matches(['[', ']']);
-    let numeric =
-        text.replace("UTC+", "+").replace("UTC-", "-").replace("UTC", "+0000").replace("GMT", "+0000");
-    // Abbreviations of other zones are ambiguous, and RFC 2822 reads those that it does not know as UTC.
-    if !numeric.trim_end_matches(['Z', 'z']).ends_with(|c: char| c.is_ascii_digit()) {
-        return None;
-    }
-    let joined = numeric.replace(" +", "+").replace(" -", "-");
-    let time = joined
-        .parse::<Timestamp>()
-        .or_else(|_| DateTimeParser::new().parse_timestamp(&numeric))
-        .or_else(|_| Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", &numeric));
-    u64::try_from(time.ok()?.as_second()).ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -155,28 +136,6 @@ mod tests {
         {
             assert_eq!(host_and_port(text), None, "{text}");
         }
-    }
-
-    #[test]
-    fn a_time_is_read_as_complaints_write_it_but_never_without_a_zone() {
-        for text in [
-            "2027-01-08T10:15:00Z",
-            "2027-01-08T11:15:00.25+01:00",
-            "2027-01-08 10:15:00 UTC",
-            "2027-01-08 10:15 GMT",
-            "2027-01-08 05:15:00 -0500",
-            "2027-01-08 12:15:00 UTC+02:00",
-            "Fri, 8 Jan 2027 11:15:00 +0100",
-            "Fri, 08 Jan 2027 10:15:00 GMT",
-            "[08/Jan/2027:11:15:00 +0100]",
-            "1799403300.5",
-        ] {
-            assert_eq!(seconds(text), Some(AT), "{text}");
-        }
-        for text in ["2027-01-08T10:15:00", "2027-01-08", "20270108", "1799403300000", "yesterday", ""] {
-            assert_eq!(seconds(text), None, "{text}");
-        }
-        assert_eq!(seconds("Fri, 8 Jan 2027 11:15:00 CET"), None);
     }
 
     #[test]

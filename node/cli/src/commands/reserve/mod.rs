@@ -3,7 +3,7 @@
 mod buy;
 mod issue;
 mod text;
-pub(super) mod when;
+mod when;
 
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};

@@ -1,28 +1,18 @@
 //! The start of a reservation, as people type it.
 
-use std::time::UNIX_EPOCH;
-
 use anyhow::bail;
-use sublet_base::wall;
+use sublet_base::{time_text, wall};
 
 use crate::values;
 
-/// Unix seconds of `2027-03-01`, `2027-03-01 18:00` or `2027-03-01T18:00:00Z`, in UTC; or of a duration from now, `2d`.
+/// Unix seconds of `2027-03-01`, `2027-03-01 18:00` or `2027-03-01T18:00+01:00`, by default in UTC; or of a duration from now, `2d`.
 pub(super) fn start(text: &str) -> anyhow::Result<u64> {
     start_after(text, wall::unix_seconds())
 }
 
-/// Unix seconds of a time in UTC, whose seconds or time of day may be left out.
-pub(crate) fn date(text: &str) -> Option<u64> {
-    ["", ":00", " 00:00:00"].into_iter().find_map(|rest| {
-        let text = format!("{}{rest}", text.trim().trim_end_matches('Z'));
-        Some(humantime::parse_rfc3339_weak(&text).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
-    })
-}
-
 fn start_after(text: &str, now: u64) -> anyhow::Result<u64> {
     let text = text.trim();
-    match (date(text), values::duration(text.trim_start_matches('+'))) {
+    match (time_text::in_utc_by_default(text), values::duration(text.trim_start_matches('+'))) {
         (Some(time), _) if time < now => bail!("that time has passed: leave --from out to start now"),
         (Some(time), _) => Ok(time),
         (None, Ok(seconds)) => Ok(now + u64::from(seconds)),
@@ -42,12 +32,13 @@ mod tests {
             ("1970-01-02", 86_400),
             ("1970-01-02 01:00", 90_000),
             ("1970-01-02T01:00:05Z", 90_005),
+            ("1970-01-02T03:00:00+02:00", 90_000),
             ("2h", 7_300),
             ("+2h", 7_300),
         ] {
             assert_eq!(start_after(text, 100).unwrap(), time, "{text}");
         }
-        for text in ["1970-01-01", "1970-01-02T01:00:00+02:00", "1970-02-30", "tomorrow", ""] {
+        for text in ["1970-01-01", "1970-02-30", "tomorrow", ""] {
             assert!(start_after(text, 100).is_err(), "{text}");
         }
     }
