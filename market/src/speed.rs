@@ -14,7 +14,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{amount::BASE_UNITS_PER_CTK, terms::OfferTerms, traits::Traits};
+use crate::{amount::BASE_UNITS_PER_CTK, rate_card::numbers, terms::OfferTerms, traits::Traits};
 
 /// The key of the trait.
 pub const SPEED: &str = "speed-v1";
@@ -58,9 +58,7 @@ impl Speed {
     /// The speed that these traits state. A malformed trait states none, and `all` counts as at most `vcpus` times `single`.
     #[must_use]
     pub fn of(traits: &Traits) -> Option<Self> {
-        let figure = |part: &str| part.bytes().all(|b| b.is_ascii_digit()).then(|| part.parse().ok())?;
-        let figures: Vec<u32> = traits.value(SPEED)?.split(':').map(figure).collect::<Option<_>>()?;
-        let [single, all, vcpus, memory, disk] = <[u32; 5]>::try_from(figures).ok()?;
+        let [single, all, vcpus, memory, disk] = numbers(traits.value(SPEED)?)?;
         let stated = Self { single, all, vcpus, memory, disk };
         let is_valid = stated == Self::new(single, all, vcpus).with_memory_and_disk(memory, disk);
         is_valid.then_some(Self { all: all.min(single.saturating_mul(vcpus)), ..stated })

@@ -216,7 +216,8 @@ impl TrialBoots {
     fn due_speed_key(&self, terms: &OfferTerms) -> Result<Option<String>, EngineError> {
         let key = Measured::key(self.settings.configuration, terms);
         let can_test = self.settings.logs_in && terms.traits.value("tee").is_none();
-        Ok((can_test && Measured::read(&self.core.store, &key)?.is_due(self.core.now())).then_some(key))
+        let is_due = Measured::read(&self.core.store, &key)?.is_due(self.core.now(), terms.unit.vcpus);
+        Ok((can_test && is_due).then_some(key))
     }
 
     /// A machine for the speed test, which has more vCPUs than the unit where the offer and `room` allow that.

@@ -90,6 +90,21 @@ fn an_offer_whose_image_has_passed_is_measured_while_it_sells() {
 }
 
 #[test]
+fn an_offer_of_another_size_has_the_hosts_speed_without_a_further_test() {
+    scenario(async |world| {
+        let mut ada = measured(world, "ada", 400, 10).await?;
+        let kim = buyer(world).await?;
+        let unit = json!({ "vcpus": 1, "memory_mib": 256, "disk_gib": 2 });
+        ada.series = ada.offer(json!({ "unit": unit, "units": 1 })).await?;
+        sleep(30).await;
+        assert_eq!((speed(&kim.node, &ada).await.unwrap().claimed.single, tests(&ada)), (400, 1));
+        let refusal = kim.quote(&json!({ "min_speed": 401 })).await?["refusal"].to_string();
+        assert!(refusal.contains("the fastest states 400"), "{refusal}");
+        Ok(())
+    });
+}
+
+#[test]
 fn a_failed_test_withholds_nothing_and_an_offer_without_a_claim_is_not_checked() {
     scenario(async |world| {
         let ada = measured(world, "ada", 0, 10).await?;

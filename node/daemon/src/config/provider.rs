@@ -271,7 +271,12 @@ impl ProviderConfig {
 
     fn trial_boot_settings(&self, home: &Home) -> TrialBootSettings {
         let logs_in = self.aws.as_ref().is_none_or(|aws| aws.ready == sublet_aws_settings::Ready::Ssh);
-        let configuration = keccak256(format!("{:?}", (&self.hypervisor, &self.incus, &self.aws)));
+        // How much is sold changes no machine, and a host that has shrunk may have no room for new trials.
+        let mut hypervisor = self.hypervisor.clone();
+        let mut incus = self.incus.clone();
+        hypervisor.iter_mut().for_each(|it| it.capacity = Default::default());
+        incus.iter_mut().for_each(|it| it.capacity = Default::default());
+        let configuration = keccak256(format!("{:?}", (hypervisor, incus, &self.aws)));
         TrialBootSettings { configuration, logs_in, home: home.clone() }
     }
 

@@ -1,6 +1,7 @@
 //! What the speed tests in trial machines have shown, and when the next one is due.
 //!
-//! A result is stored for each configuration, region and size of unit, since a cloud has other processors for each.
+//! A result is stored for each configuration, region and instance type, since a cloud has other processors for each. Offers of
+//! all sizes share it, so a new one has a speed also on a host that is too full for a test.
 
 use alloy_primitives::{B256, keccak256};
 use serde::{Deserialize, Serialize};
@@ -22,7 +23,7 @@ const FIRST_PAUSE: u64 = 3_600;
 const MAX_VCPUS: u32 = 16;
 const MIB_PER_VCPU: u32 = 128;
 
-/// The tests of one configuration, region and unit.
+/// The tests of one configuration, region and instance type.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Measured {
     /// The last result. It stays while later tests fail.
@@ -37,8 +38,7 @@ impl Measured {
     pub(super) fn key(configuration: B256, terms: &OfferTerms) -> String {
         let regions = regions_of(&terms.traits).collect::<Vec<_>>().join(",");
         let instance_type = terms.traits.value("instance-type").unwrap_or_default();
-        let Resources { vcpus, memory_mib, .. } = terms.unit;
-        let subject = format!("{configuration}\n{regions}\n{instance_type}\n{vcpus}\n{memory_mib}");
+        let subject = format!("{configuration}\n{regions}\n{instance_type}");
         format!("speed_v1_{}", keccak256(subject))
     }
 
@@ -46,8 +46,9 @@ impl Measured {
         Ok(store.meta(key)?.unwrap_or_default())
     }
 
-    pub(super) fn is_due(&self, now: u64) -> bool {
-        now >= self.due_at
+    /// Whether an offer whose unit has so many `vcpus` needs a test: the result is old, or of fewer vCPUs.
+    pub(super) fn is_due(&self, now: u64, vcpus: u32) -> bool {
+        now >= self.due_at || (self.failures == 0 && self.speed.is_some_and(|speed| speed.vcpus < vcpus))
     }
 
     /// What is stored before a test, so that one which fails or crashes the node is not repeated at once.
@@ -93,8 +94,15 @@ mod tests {
     fn a_result_is_renewed_after_a_day_and_then_every_month() {
         let speed = Speed::new(500, 500, 1);
         let first = Measured::default().with_result(speed, 0);
-        assert!(Measured::default().is_due(0) && !first.is_due(86_399) && first.is_due(86_400));
+        assert!(Measured::default().is_due(0, 1) && !first.is_due(86_399, 1) && first.is_due(86_400, 1));
         assert_eq!(first.attempted(0).with_result(speed, 0).due_at, RENEW_AFTER);
+    }
+
+    #[test]
+    fn a_unit_with_more_vcpus_than_were_measured_is_tested_once() {
+        let first = Measured::default().with_result(Speed::new(500, 900, 2), 0);
+        assert!(!first.is_due(1, 2) && first.is_due(1, 3));
+        assert!(!first.attempted(1).is_due(2, 3), "a failure has its pause");
     }
 
     #[test]
@@ -109,6 +117,7 @@ mod tests {
     fn offers_share_a_result_unless_their_machines_may_differ() {
         let key = |traits: &[&str]| Measured::key(B256::ZERO, &terms(traits));
         assert_eq!(key(&["image=tiny"]), key(&["image=debian-12", "tier=gold"]));
+        assert_eq!(key(&[]), Measured::key(B256::ZERO, &OfferTerms { unit: size(2, 256), ..terms(&[]) }));
         assert_ne!(key(&["region=a"]), key(&["region=b"]));
         assert_ne!(key(&["instance-type=t3.large"]), key(&["instance-type=m7i.large"]));
         assert_ne!(key(&[]), Measured::key(B256::repeat_byte(1), &terms(&[])));
