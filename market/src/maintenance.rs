@@ -35,6 +35,9 @@ pub struct MaintenanceNotice {
 }
 
 impl MaintenanceNotice {
+    /// The `until` of a notice that withdraws the earlier ones.
+    pub const WITHDRAWN: u64 = 0;
+
     /// The bytes that the provider's node signs.
     #[must_use]
     pub fn signed(lease: B256, until: u64) -> Vec<u8> {

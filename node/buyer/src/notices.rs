@@ -146,6 +146,9 @@ impl Notices {
             lease.as_ref().and_then(ChainLease::opening).map_or(purchase.settled_at, |it| it.timestamp);
         let not_before = reachable_at.max(opened.saturating_sub(MAX_SETTLE_AHEAD_SECONDS));
         let now = self.core.now();
+        if notice.window.is_none() && purchase.maintenance.window.is_some() {
+            self.given_at.lock().remove(&purchase.id);
+        }
         let mut objection = None;
         self.purchases.update(purchase.id, |p| objection = p.maintenance.plan(notice, not_before, now))?;
         Ok(objection.map_or(Reply::Noted, |why| Reply::Refused(why.to_string())))
@@ -162,7 +165,11 @@ impl Notices {
         else {
             return no("this node has leased no such machine from you");
         };
-        self.pass_on_notice(notice.lease);
+        if notice.until == MaintenanceNotice::WITHDRAWN {
+            self.given_at.lock().remove(&notice.lease);
+        } else {
+            self.pass_on_notice(notice.lease);
+        }
         let Some(stated) = purchase.offer.and_then(|offer| offer.order.traits.seconds(MAINTENANCE)) else {
             return no("the offer stated no maintenance");
         };

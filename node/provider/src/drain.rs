@@ -90,8 +90,6 @@ impl Drain {
     pub(super) fn set(&self, draining: bool, recheck: &Recheck) -> Result<(), EngineError> {
         self.core.store.put_meta(DRAINING, &draining)?;
         self.answers.lock().clear();
-        // The buyers still wait when the order to drain is only repeated.
-        self.notices.lock().retain(|_, _| draining);
         recheck.check_soon();
         tracing::info!(draining, "the operator has decided whether this host sells");
         self.core.wake.provider.notify_one();
@@ -107,6 +105,7 @@ impl Drain {
     pub fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
         let mut remaining = Vec::new();
         let now = self.core.now();
+        let is_draining = is_draining(&self.core.store)?;
         let window = schedule::Schedule::read(&self.core.store)?.pending(now).filter(|it| it.contains(now));
         let affected = if window.is_some() { self.windows.affected()? } else { Vec::new() };
         let waits_out = |id| affected.iter().any(|it| it.lease.id == id && it.answer == Some(Answer::Waits));
@@ -117,7 +116,7 @@ impl Drain {
             }
             let (leaves, state) = prospect(promise, self.answers.lock().get(&promise.id));
             let paid_until = lease.map_or(0, |lease| lease.view.funded_until.into());
-            let notice = self.notices.lock().get(&promise.id).copied();
+            let notice = self.notices.lock().get(&promise.id).copied().filter(|_| is_draining);
             let notice = notice.max(window.filter(|_| waits_out(promise.id)).map(|it| it.until));
             let waits_until = notice.filter(|until| *until > now).unwrap_or_default();
             remaining.push(Remaining { lease: promise.id, paid_until, leaves, state, waits_until });
@@ -145,6 +144,7 @@ impl Drain {
         self.windows.reconcile(open)?;
         if !is_draining(&self.core.store)? {
             self.answers.lock().clear();
+            self.withdraw_notices(open);
             return Ok(());
         }
         // A buyer that waits out the window moves its machine by itself, and a lease that ends before it need not move.

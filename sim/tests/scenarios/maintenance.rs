@@ -232,6 +232,37 @@ fn a_cancellation_reaches_a_buyer_that_was_off_and_excuses_nothing() {
 }
 
 #[test]
+fn a_window_that_is_cancelled_during_its_drain_takes_its_notice_back() {
+    call_off_drain(true);
+}
+
+#[test]
+fn a_drain_that_is_called_off_takes_its_notice_back() {
+    call_off_drain(false);
+}
+
+fn call_off_drain(is_window: bool) {
+    scenario(async |world| {
+        let (ada, buyer, lease) = long_lease(world).await?;
+        add_witness(world).await?;
+        if is_window {
+            schedule(&ada.node, 600, 600, true).await?;
+        } else {
+            ada.node.post("provider/drain", Value::Null).await?;
+            sleep(10).await;
+        }
+        let must_leave =
+            async || buyer.node.get::<Value>(&format!("bids/{lease}")).await.unwrap()["must_leave"] == true;
+        assert!(must_leave().await && status(&buyer.node).await.contains(&"maintenance".to_owned()));
+        ada.node.delete(if is_window { PATH } else { "provider/drain" }).await?;
+        sleep(10).await;
+        assert_eq!((must_leave().await, status(&buyer.node).await), (false, vec![]));
+        world.cut_power(&ada.node);
+        world.until("the reject", 240, || world.lease(lease).end.is_some()).await
+    });
+}
+
+#[test]
 fn a_provider_that_overruns_its_window_is_rejected_after_its_end() {
     scenario(async |world| {
         let (ada, _buyer, lease) = long_lease(world).await?;

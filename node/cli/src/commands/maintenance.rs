@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use clap::Subcommand;
 use sublet_api::maintenance::{AffectedLease, HostMaintenance, NewWindow, WindowPhase};
+use sublet_base::time_text;
 use sublet_market::amount::{format_about, format_duration};
 
 use crate::{
@@ -29,10 +30,9 @@ pub(crate) enum Start {
 
 fn start(text: &str) -> anyhow::Result<Start> {
     let relative = || values::duration(text.trim().trim_start_matches('+')).ok();
-    super::reserve::when::date(text)
-        .map(Start::At)
-        .or_else(|| relative().map(Start::In))
-        .context("write a time in UTC, like 2027-03-01T18:00, or a duration from now, like 2d")
+    time_text::in_utc_by_default(text).map(Start::At).or_else(|| relative().map(Start::In)).context(
+        "write a time like 2027-03-01T18:00 in UTC or 2027-03-01T19:00+01:00, or a duration from now like 2d",
+    )
 }
 
 #[derive(Debug, Subcommand)]
@@ -43,7 +43,7 @@ pub(crate) enum Maintenance {
     /// needs an hour's notice, and a day's if it is longer than an hour. Until then the host sells only leases that end in time.
     /// It drains an hour ahead, and sells again afterwards.
     Schedule {
-        /// The start: a time in UTC like 2027-03-01T18:00, or a duration from now like 3d.
+        /// The start: a time like 2027-03-01T18:00, in UTC unless it has an offset, or a duration from now like 3d.
         #[arg(long, value_parser = start, value_name = "TIME")]
         at: Start,
         /// How long it takes until the machines run again.
@@ -121,7 +121,7 @@ fn describe(room: Room, shown: &HostMaintenance) -> String {
         );
     let table = Table::within(room, &shown.leases)
         .column("lease", |one| room.hex(one.lease))
-        .optional("buyer", 2, |one| room.hex(one.buyer))
+        .column("buyer", |one| room.hex(one.buyer))
         .optional("paid until", 1, |one| time(one.funded_until))
         .column("answer", answer)
         .or("no lease can last into it");

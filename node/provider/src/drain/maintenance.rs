@@ -1,11 +1,15 @@
 //! Announces maintenance to buyers, so that they wait for their machines while the host restarts.
 
+use std::sync::Arc;
+
+use alloy_primitives::B256;
 use sublet_core::{EngineError, error::ProviderError, moves::inquire, node_key};
 use sublet_market::{
     inquiry::{Inquiry, Reply},
     maintenance::MaintenanceNotice,
     traits::MAINTENANCE,
 };
+use sublet_runtime::JobEnd;
 use sublet_store::{Promise, Reclaimable};
 
 use super::{Drain, windows};
@@ -30,12 +34,35 @@ impl Drain {
         let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
             return Ok(None);
         };
-        let lease = promise.id;
         let until = self.core.now().saturating_add(seconds);
+        self.notify(promise.bid.order.node, promise.id, until).await?;
+        Ok(Some(until))
+    }
+
+    /// Tells the buyers that have taken a notice that this host stays up. One that does not hear it drops the notice at its end.
+    pub(super) fn withdraw_notices(self: &Arc<Self>, open: &[Promise]) {
+        let now = self.core.now();
+        self.notices.lock().retain(|_, until| *until > now);
+        for promise in open.iter().filter(|promise| self.notices.lock().contains_key(&promise.id)) {
+            let drain = Arc::clone(self);
+            let lease = promise.id;
+            let node = promise.bid.order.node;
+            self.asking.hurry(lease);
+            self.asking.start(lease, async move {
+                drain.notices.lock().remove(&lease);
+                if let Err(error) = drain.notify(node, lease, MaintenanceNotice::WITHDRAWN).await {
+                    tracing::debug!(%lease, %error, "the buyer keeps the maintenance notice");
+                }
+                JobEnd::Done
+            });
+        }
+    }
+
+    async fn notify(&self, node: B256, lease: B256, until: u64) -> Result<(), EngineError> {
         let signature = node_key::sign(&self.home, &MaintenanceNotice::signed(lease, until))?;
         let notice = Inquiry::Maintenance(MaintenanceNotice { lease, until, signature });
-        match inquire(&self.core, promise.bid.order.node, lease, &notice).await?.0 {
-            Reply::Noted => Ok(Some(until)),
+        match inquire(&self.core, node, lease, &notice).await?.0 {
+            Reply::Noted => Ok(()),
             no => Err(ProviderError::NoticeRefused(Box::new(no)).into()),
         }
     }
