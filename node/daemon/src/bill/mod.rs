@@ -22,6 +22,7 @@ use sublet_chain::{Chain, ChainError, Penalty, bond_to_buyer};
 use sublet_market::{
     MarketEvent,
     bill::{Charge, Side, movements},
+    labels::Labels,
 };
 
 pub use self::{
@@ -203,8 +204,13 @@ fn burns(lease: &LeaseInfo) -> bool {
     lease.events.iter().any(|logged| matches!(logged.event, MarketEvent::LeaseOpened { burn: true, .. }))
 }
 
-/// The sums of some lines, and what the leases that are in them have burned in the month.
-fn total(leases: &[LeaseInfo], lines: &[BillLine], compensations: &[BillLine], month: Month) -> BillTotal {
+/// The sums of the lines of some leases, and what those have burned in the month. A bond is forfeited without a line.
+fn total<'a>(
+    leases: impl IntoIterator<Item = &'a LeaseInfo>,
+    lines: &[BillLine],
+    compensations: &[BillLine],
+    month: Month,
+) -> BillTotal {
     let lost =
         compensations.iter().map(|line| line.amount.0.min(0).unsigned_abs()).fold(0, u128::saturating_add);
     let mut total = BillTotal { forfeited: Amount(lost), ..BillTotal::default() };
@@ -214,8 +220,7 @@ fn total(leases: &[LeaseInfo], lines: &[BillLine], compensations: &[BillLine], m
         *sum = sum.and(line.amount);
         total.gas_wei.0 = total.gas_wei.0.saturating_add(line.gas_wei.0);
     }
-    let billed: BTreeSet<B256> = lines.iter().map(|line| line.lease).collect();
-    for lease in leases.iter().filter(|lease| billed.contains(&lease.id)) {
+    for lease in leases {
         for logged in lease.events.iter().filter(|logged| month.has(logged.timestamp)) {
             let (fee, forfeited) = burned(lease, &logged.event);
             total.fees.0 = total.fees.0.saturating_add(fee);
@@ -252,25 +257,39 @@ const NONE: &str = "(none)";
 
 /// The sums for each label, provider or region.
 pub fn grouped(leases: &[LeaseInfo], bill: &FullBill, month: Month, by: &By) -> BTreeMap<String, BillTotal> {
-    let mut groups: BTreeMap<String, (Vec<BillLine>, Vec<BillLine>)> = BTreeMap::new();
+    #[derive(Default)]
+    struct Group<'a> {
+        leases: Vec<&'a LeaseInfo>,
+        lines: Vec<BillLine>,
+        compensations: Vec<BillLine>,
+    }
+    let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
+    let key = |line: &BillLine| key_of(by, &line.labels, line.provider, line.region.as_ref());
     for line in &bill.lines {
-        groups.entry(key_of(line, by)).or_default().0.push(line.clone());
+        groups.entry(key(line)).or_default().lines.push(line.clone());
     }
     for line in &bill.extras.compensations {
-        groups.entry(key_of(line, by)).or_default().1.push(line.clone());
+        groups.entry(key(line)).or_default().compensations.push(line.clone());
     }
-    groups
-        .into_iter()
-        .map(|(key, (lines, compensations))| (key, total(leases, &lines, &compensations, month)))
-        .collect()
+    let has_burned = |lease: &&LeaseInfo| {
+        lease.events.iter().any(|it| month.has(it.timestamp) && burned(lease, &it.event) != (0, 0))
+    };
+    for lease in leases.iter().filter(has_burned) {
+        groups
+            .entry(key_of(by, &lease.labels, lease.provider, lease.region.as_ref()))
+            .or_default()
+            .leases
+            .push(lease);
+    }
+    groups.into_iter().map(|(key, it)| (key, total(it.leases, &it.lines, &it.compensations, month))).collect()
 }
 
-fn key_of(line: &BillLine, by: &By) -> String {
+fn key_of(by: &By, its_labels: &Labels, provider: Address, region: Option<&String>) -> String {
     let key = match by {
-        By::Label(Some(key)) => line.labels.get(key).cloned(),
-        By::Label(None) => Some(labels(&line.labels)).filter(|all| !all.is_empty()),
-        By::Provider => Some(line.provider.to_string()),
-        By::Region => line.region.clone(),
+        By::Label(Some(key)) => its_labels.get(key).cloned(),
+        By::Label(None) => Some(labels(its_labels)).filter(|all| !all.is_empty()),
+        By::Provider => Some(provider.to_string()),
+        By::Region => region.cloned(),
     };
     key.unwrap_or_else(|| NONE.to_owned())
 }
@@ -330,6 +349,22 @@ pub(crate) mod tests {
                 "{role}"
             );
         }
+    }
+
+    #[test]
+    fn a_bond_that_is_lost_counts_in_a_month_in_which_its_lease_has_no_line() {
+        let month: Month = "2026-11".parse().unwrap();
+        let mut aborted = lease(1, "provider", "ml", month.bounds().0 - 100);
+        let MarketEvent::LeaseEnded { fee, paid_to_provider, burned, bond_to_provider, .. } =
+            &mut aborted.events[1].event
+        else {
+            panic!("its last event is its end")
+        };
+        (*fee, *paid_to_provider, *burned, *bond_to_provider) = (0, 0, aborted.bond.0, 0);
+        let leases = [aborted];
+        let bill = FullBill::new(bill(&leases, month), |_| ());
+        assert_eq!((bill.lines.len(), bill.total.forfeited), (0, leases[0].bond));
+        assert_eq!(grouped(&leases, &bill, month, &By::Region)["eu"].forfeited, leases[0].bond);
     }
 
     #[test]
