@@ -206,6 +206,23 @@ mod tests {
     }
 
     #[test]
+    fn without_a_network_only_answers_leave() {
+        let tap = Tap { offloads: true, ipv6: true, is_restricted: false };
+        for (tap, chain, inside) in [
+            (None, "chain output", r#"oifname "lo" accept"#),
+            (Some(tap), "chain guest", "iifname != $tap accept"),
+        ] {
+            let rules = egress(Network::None, tap).rules();
+            let before_admit = rules.split(chain).nth(1).unwrap().split("jump admit").next().unwrap();
+            let accepts: Vec<_> =
+                before_admit.lines().map(str::trim).filter(|it| it.ends_with("accept")).collect();
+            assert_eq!(accepts, [inside, "ct direction reply accept"]);
+            let admit = rules.split("chain admit {").nth(1).unwrap().split('}').next().unwrap().trim();
+            assert!(admit.ends_with("drop;") && !admit.contains("accept"), "{admit}");
+        }
+    }
+
+    #[test]
     fn the_kernel_takes_the_rules_of_each_network_and_their_changes() {
         let tap = |ipv6| Some(Tap { offloads: true, ipv6, is_restricted: false });
         for network in [Network::None, Network::Internet, Network::Bridge] {

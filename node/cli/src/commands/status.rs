@@ -224,8 +224,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let well = needs.iter().all(|need| need.severity == Severity::Note);
     let earnings = LeaseEarnings::of(&leases, context.deployment().ok().map(|it| it.params).as_ref());
     let rents = Side { total: spent(&leases), ..running_as(&leases, Role::Buyer) };
-    let sells =
-        Side { total: Amount(earnings.net.0.max(0).unsigned_abs()), ..running_as(&leases, Role::Provider) };
+    let sells = sold(&leases, &earnings);
     Ok(Standing { well, node, wallet, rents, sells, earnings, offers, obligations, volumes, needs })
 }
 
@@ -363,6 +362,11 @@ async fn of_selling(
     Ok(needs)
 }
 
+/// What is sold now, and the net earnings unless they are a loss.
+fn sold(leases: &[FullLease], earnings: &LeaseEarnings) -> Side {
+    Side { total: Amount(earnings.net.0.max(0).unsigned_abs()), ..running_as(leases, Role::Provider) }
+}
+
 /// The machines of one side that run or start.
 fn running_as(leases: &[FullLease], role: Role) -> Side {
     let mut side = Side::default();
@@ -472,7 +476,12 @@ mod tests {
         let leases = [lease("buyer", ended.clone()), lease("buyer", json!({})), lease("provider", ended)];
         let rents = running_as(&leases, Role::Buyer);
         assert_eq!((rents.machines, rents.rate, spent(&leases)), (1, 10, Amount(176)));
-        assert_eq!(running_as(&leases, Role::Provider).machines, 0);
+        let mut earnings = LeaseEarnings::of(&leases, None);
+        for (net, total) in [(100, 100), (-5, 0)] {
+            earnings.net.0 = net;
+            let sells = sold(&leases, &earnings);
+            assert_eq!((sells.machines, sells.rate, sells.total), (0, 0, Amount(total)));
+        }
     }
 
     #[test]
