@@ -99,7 +99,7 @@ impl Candidates {
                 && suits(purchase, offer)
                 && may_be_asked(purchase, quote, u64::MAX)
         };
-        purchase.declines.iter().any(|no| no.code == DeclineReason::Said(DeclineCode::Manifest))
+        purchase.declines.iter().any(|no| retry_of(no.code) == Retry::Never)
             && self.best_of_all(purchase, &is_open).is_none()
     }
 
@@ -351,42 +351,63 @@ pub(super) fn note_decline(
     });
 }
 
+/// When a provider that has declined a bid is asked again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Retry {
+    Never,
+    /// After a pause, or at once at another rate.
+    RestedOrOtherRate,
+    /// After a pause, or at once for another offer.
+    RestedOrOtherOffer,
+    /// Only for another offer.
+    OtherOffer,
+}
+
+fn retry_of(code: DeclineReason) -> Retry {
+    match code {
+        // The machine is what the buyer asked for and this provider cannot give, whatever the price.
+        DeclineReason::Said(
+            DeclineCode::Manifest
+            | DeclineCode::Malformed
+            | DeclineCode::NotYours
+            | DeclineCode::Unable
+            | DeclineCode::NotGranted,
+        )
+        | DeclineReason::BadAccept
+        | DeclineReason::SettleRefused => Retry::Never,
+        // The offer was renewed under our hands, or its provider has lost it: another one is as good as ever.
+        GONE => Retry::RestedOrOtherOffer,
+        // Transient: full, poor, busy, away or in back-off.
+        DeclineReason::Said(
+            DeclineCode::Capacity
+            | DeclineCode::ProviderFunds
+            | DeclineCode::BuyerFunds
+            | DeclineCode::BuyerPoints
+            | DeclineCode::Mandate
+            | DeclineCode::Backoff
+            | DeclineCode::Busy
+            | DeclineCode::ShuttingDown,
+        )
+        | DeclineReason::Unreachable => Retry::RestedOrOtherRate,
+        // The provider's endpoint may not have the block yet that has changed this, such as that of a deposit.
+        DeclineReason::Said(DeclineCode::Rule(
+            Rule::BuyerFunded | Rule::ProviderFunded | Rule::Epoch | Rule::Points,
+        )) => Retry::RestedOrOtherOffer,
+        // Other terms may fit.
+        DeclineReason::Said(DeclineCode::Rule(_)) => Retry::OtherOffer,
+    }
+}
+
 fn may_be_asked(purchase: &Purchase, quote: &Quote, now: u64) -> bool {
     let provider = quote.offer.order.provider;
     purchase.declines.iter().filter(|no| no.provider == provider).all(|no| {
         let pause = FIRST_RETRY.saturating_mul(1 << no.times.saturating_sub(1).min(8)).min(LONGEST_RETRY);
         let is_rested = now >= no.at.saturating_add(pause);
-        match no.code {
-            // The machine is what the buyer asked for and this provider cannot give, whatever the price.
-            DeclineReason::Said(
-                DeclineCode::Manifest
-                | DeclineCode::Malformed
-                | DeclineCode::NotYours
-                | DeclineCode::Unable
-                | DeclineCode::NotGranted,
-            )
-            | DeclineReason::BadAccept
-            | DeclineReason::SettleRefused => false,
-            // The offer was renewed under our hands, or its provider has lost it: another one is as good as ever.
-            GONE => no.offer != quote.digest || is_rested,
-            // Transient: full, poor, busy, away or in back-off.
-            DeclineReason::Said(
-                DeclineCode::Capacity
-                | DeclineCode::ProviderFunds
-                | DeclineCode::BuyerFunds
-                | DeclineCode::BuyerPoints
-                | DeclineCode::Mandate
-                | DeclineCode::Backoff
-                | DeclineCode::Busy
-                | DeclineCode::ShuttingDown,
-            )
-            | DeclineReason::Unreachable => no.rate != quote.rate || is_rested,
-            // The provider's endpoint may not have the block yet that has changed this, such as that of a deposit.
-            DeclineReason::Said(DeclineCode::Rule(
-                Rule::BuyerFunded | Rule::ProviderFunded | Rule::Epoch | Rule::Points,
-            )) => no.offer != quote.digest || is_rested,
-            // Other terms may fit.
-            DeclineReason::Said(DeclineCode::Rule(_)) => no.offer != quote.digest,
+        match retry_of(no.code) {
+            Retry::Never => false,
+            Retry::RestedOrOtherRate => no.rate != quote.rate || is_rested,
+            Retry::RestedOrOtherOffer => no.offer != quote.digest || is_rested,
+            Retry::OtherOffer => no.offer != quote.digest,
         }
     })
 }

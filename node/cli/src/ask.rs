@@ -39,6 +39,6 @@ pub(crate) fn is_yes(answer: &str) -> bool {
     matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
 }
 
-pub(crate) fn require_yes(answer: &str) -> anyhow::Result<()> {
+fn require_yes(answer: &str) -> anyhow::Result<()> {
     if is_yes(answer) { Ok(()) } else { refuse!("not confirmed: nothing was done") }
 }

@@ -72,7 +72,7 @@ pub async fn covers(core: &Core, account: Address) -> Result<bool, EngineError> 
     if is_blocked(&core.store, account)? {
         return Ok(true);
     }
-    if core.store.all::<BlockedAccount>()?.is_empty() {
+    if !core.store.has_any::<BlockedAccount>()? {
         return Ok(false);
     }
     let voucher = Box::pin(core.chain.payments().voucher(account)).await?;

@@ -2,7 +2,7 @@
 //! it has kept.
 
 use alloy_primitives::B256;
-use sublet_base::phase::OnFailure;
+use sublet_base::phase::{BuyerPhase, OnFailure};
 use sublet_core::{
     EngineError,
     error::LeaseError,
@@ -98,13 +98,20 @@ impl Bids {
         Ok(())
     }
 
-    /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
+    /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another. It takes the place of a bid for
+    /// that disk which no provider has accepted.
     pub async fn revive(
         &self,
         id: B256,
         duration: u32,
         max_rate: Option<u64>,
     ) -> Result<(Purchase, Explanation), EngineError> {
+        for standing in self.core.store.successors(id)? {
+            let seeks = standing.phase == BuyerPhase::Seeking && standing.ending.is_none();
+            if seeks && standing.manifest.disk_of == Some(id) {
+                self.endings.cancel_bid(standing.id)?;
+            }
+        }
         let new = self.revival(id, duration, max_rate).await?;
         Box::pin(self.post_bid(NewBid { by_owner: true, ..new })).await
     }
@@ -129,6 +136,8 @@ impl Bids {
             }
         }
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
+        // A rate card sells what the bid names, and the disk may be larger than the one that was asked for.
+        new.terms.unit.disk_gib = old.sold_unit().unwrap_or(new.terms.unit).disk_gib;
         if let Some(name) = &new.machine.name {
             new.machine.name = Some(self.free_name(name, id)?);
         }
@@ -270,7 +279,6 @@ pub fn like(purchase: &Purchase, duration: u32) -> NewBid {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sublet_base::phase::BuyerPhase;
     use sublet_core::samples::{purchase, view};
     use sublet_market::LeaseState;
     use sublet_store::{Ending, LeaseEnd};

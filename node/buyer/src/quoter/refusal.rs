@@ -10,6 +10,7 @@ use sublet_market::{
     DEFAULT_ACTIVATE_WITHIN, Resources,
     amount::{format_about, format_duration, format_gib, format_hourly, format_mib},
     manifest::is_own,
+    speed::Speed,
     storage,
 };
 
@@ -65,7 +66,8 @@ fn taken<'a>(request: &QuoteRequest, offers: &'a [Listing]) -> impl Iterator<Ite
 pub(super) fn no_offer(request: &QuoteRequest, offers: &[Listing], peers: usize) -> Refusal {
     if taken(request, offers).next().is_some() {
         return RefusalKind::Taken.with(
-            "every machine that would fit is taken: try again later, ask for less, or let `sublet bid post` wait for one",
+            "every machine that would fit is taken, or its host is in maintenance or outside its hours: try again later, ask for \
+             less, or let `sublet bid post` wait for one",
         );
     }
     let live: Vec<&Listing> = offers.iter().filter(|offer| offer.terms.units > 0).collect();
@@ -113,6 +115,10 @@ fn remedy(criterion: Criterion, request: &QuoteRequest, live: &[&Listing]) -> Re
     let scope = if near.len() < live.len() { " that fits otherwise" } else { "" };
     let image = &request.image;
     RefusalKind::Other.with(match criterion {
+        Criterion::Policy if let Some(fastest) = fastest_of_the_slow(request, &near) => format!(
+            "every offer{scope} is too slow: the fastest states {fastest}, so lower --min-speed from {}",
+            request.policy.min_speed
+        ),
         Criterion::Policy => {
             let why = near.first().and_then(|offer| offer.refused).unwrap_or_default();
             format!("no offer{scope} is acceptable; the cheapest {why}")
@@ -157,6 +163,12 @@ fn remedy(criterion: Criterion, request: &QuoteRequest, live: &[&Listing]) -> Re
             )
         }
     })
+}
+
+/// The highest speed that offers state, if it is below the request's minimum.
+fn fastest_of_the_slow(request: &QuoteRequest, offers: &[&Listing]) -> Option<u32> {
+    let speeds = offers.iter().filter_map(|offer| Speed::of(&offer.terms.traits));
+    speeds.map(|speed| speed.single).max().filter(|fastest| *fastest < request.policy.min_speed)
 }
 
 fn lacking_trait(request: &QuoteRequest, near: &[&Listing], scope: &str) -> String {

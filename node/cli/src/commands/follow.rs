@@ -217,16 +217,6 @@ async fn cancel(client: &ApiClient, id: B256, name: Option<&str>) -> Result<Stri
     ))
 }
 
-/// [`ask::confirm`] for after a [`post`], when Ctrl-C no longer ends the program by itself.
-pub(super) async fn confirm(yes: bool) -> anyhow::Result<()> {
-    if yes {
-        return Ok(());
-    }
-    let mut signals = Signals::new()?;
-    eprint!("continue? [y/N] ");
-    ask::require_yes(&answer(&mut signals).await)
-}
-
 /// A line from the terminal; an empty one if another signal comes first.
 async fn answer(signals: &mut Signals) -> String {
     let (tell, told) = oneshot::channel();

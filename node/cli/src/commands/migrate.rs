@@ -18,10 +18,10 @@ use super::{
     price_limit, provider, quote,
 };
 use crate::{
-    ask::{can_ask, confirm_at_terminal},
+    ask::{can_ask, confirm, confirm_at_terminal},
     context::{Context, optional},
     ids,
-    output::{Output, Room, code, note},
+    output::{Output, Room, note},
     values::{self, Id},
 };
 
@@ -74,26 +74,26 @@ impl Migrate {
         let mut options = MigrateOptions::default();
         options.without_ports = self.without_ports;
         options.min_speed = self.min_speed;
-        if let Some(old) = optional(client.bid(id)).await {
+        let old = optional(client.bid(id)).await;
+        if let Some(old) = &old {
             note(self.describe(old.rate, max_rate.unwrap_or(old.max_rate)));
             let now = old.rate.filter(|_| !old.is_reserved());
             let far = max_rate.zip(now).and_then(|(limit, now)| crate::formats::far_above_market(limit, now));
             far.iter().for_each(|doubt| note!("  warning: {doubt}"));
-            confirm_at_terminal(self.yes)?;
+        }
+        let check = explained(&client, id, &self.lease, client.check_migration(id, &options, &body));
+        match if_supported(Box::pin(check).await)? {
+            Some(check) if check.missing.0 > 0 && (self.yes || can_ask()) => {
+                self.deposit(context, &client, &check).await?;
+            }
+            check => {
+                check.iter().for_each(quote::print_extras);
+                confirm_at_terminal(self.yes || old.is_none())?;
+            }
         }
         // Until it has arrived, the name means the old lease.
-        let post = || {
-            let request = explained(&client, id, &self.lease, client.migrate(id, &options, &body));
-            Box::pin(follow::post(&client, request, None, waits))
-        };
-        let bid = match post().await {
-            Err(refusal) if code(&refusal) == "funds" && (self.yes || can_ask()) => {
-                let check = if_supported(client.check_migration(id, &options, &body).await)?;
-                self.deposit(context, &client, &check.filter(|it| it.missing.0 > 0).ok_or(refusal)?).await?;
-                post().await?
-            }
-            bid => bid?,
-        };
+        let request = explained(&client, id, &self.lease, client.migrate(id, &options, &body));
+        let bid = Box::pin(follow::post(&client, request, None, waits)).await?;
         if !self.wait {
             if context.output == Output::Text {
                 note_destination(&client, bid.id).await;
@@ -135,7 +135,7 @@ impl Migrate {
             check.missing.about()
         );
         quote::print_extras(check);
-        follow::confirm(self.yes).await?;
+        confirm(self.yes)?;
         quote::deposit(client, check.missing.0).await
     }
 }

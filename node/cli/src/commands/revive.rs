@@ -17,6 +17,7 @@ use super::{follow, price_limit, quote};
 use crate::{
     ask::confirm_at_terminal,
     context::{Context, optional},
+    errors::refuse,
     output::note,
     values::{self, Id},
 };
@@ -52,6 +53,10 @@ impl Revive {
                 quote::heard(&client).await?;
                 quote = quote::if_any(&client, &self.request(&old, &lease, limit)).await?;
             }
+            // Who waits would do so until the bid expires. Without --wait it stands, in case the price falls.
+            if let Some(price) = quote.as_ref().and_then(above_limit).filter(|_| self.wait) {
+                refuse!("{price}");
+            }
             note(self.describe(limit, quote.as_ref(), lease.extras.notice));
         }
         confirm_at_terminal(self.yes)?;
@@ -82,11 +87,9 @@ impl Revive {
             format_hourly(limit),
             quote::cost(limit, self.duration)
         )];
-        lines.push(match quote {
-            Some(quote) if quote.providers > 0 => quote::prices(quote),
-            Some(quote) if quote.cheapest > 0 => {
-                format!("  warning: its provider asks {} now: raise --max-rate", format_hourly(quote.cheapest))
-            }
+        lines.push(match (quote, quote.and_then(above_limit)) {
+            (Some(quote), _) if quote.providers > 0 => quote::prices(quote),
+            (_, Some(price)) => format!("  warning: {price}"),
             _ => "  warning: no free offer of its provider is known to fit, so the bid may wait: see `sublet offer list`".into(),
         });
         lines.extend(notice.map(|seconds| {
@@ -97,6 +100,17 @@ impl Revive {
         }));
         lines.join("\n")
     }
+}
+
+/// What to say if the provider has a machine, but none within the price limit.
+fn above_limit(quote: &QuoteInfo) -> Option<String> {
+    (quote.providers == 0 && quote.cheapest > 0).then(|| {
+        format!(
+            "its provider asks {} now, above the limit of {}: raise --max-rate",
+            format_hourly(quote.cheapest),
+            format_hourly(quote.terms.max_rate)
+        )
+    })
 }
 
 #[cfg(test)]

@@ -6,9 +6,11 @@ use alloy_primitives::{Address, B256};
 use sublet_buyer::{
     BidCosts, NewBid,
     hooks::Managed,
+    quoter::describe,
     rebid::like,
     require_terms,
     successor::{fits, unit_to_ask},
+    units::whole,
 };
 use sublet_core::EngineError;
 use sublet_market::{
@@ -64,7 +66,10 @@ impl Migrations {
     /// The migration would be refused for another reason.
     pub async fn check(&self, id: B256, to: MigrationTerms) -> Result<BidCosts, EngineError> {
         let (new, _) = self.successor(id, to).await?;
-        self.buyer.bids.check_bid(&NewBid { by_owner: true, ..new }).await
+        let shrinks = shrinkage(&self.buyer.purchases.get(id)?, &new);
+        let mut costs = self.buyer.bids.check_bid(&NewBid { by_owner: true, ..new }).await?;
+        costs.warnings.extend(shrinks);
+        Ok(costs)
     }
 
     /// The bid for the machine's next lease, and the lock that keeps a second migration from starting.
@@ -111,7 +116,8 @@ impl Migrations {
         // The disk takes its time.
         new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
         new.live_move = to.live;
-        let exact_unit = purchase.sold_unit().filter(|_| to.live == Some(true));
+        let sold_unit = purchase.sold_unit();
+        let exact_unit = sold_unit.filter(|_| to.live == Some(true));
         new.terms.unit = unit_to_ask(new.terms.unit, exact_unit);
         let same_as = purchase.offer.map(|offer| offer.order).filter(|_| to.live == Some(true));
         let source = Source {
@@ -122,6 +128,12 @@ impl Migrations {
         };
         if to.now {
             self.require_destination(&new, &source).await?;
+        }
+        // The machine may be larger than its bid has asked for, and keeps that size if any destination has it.
+        let as_asked = new.terms.unit;
+        new.terms.unit = unit_to_ask(as_asked, sold_unit);
+        if new.terms.unit != as_asked && self.why_no_destination(&new, &source)?.is_some() {
+            new.terms.unit = as_asked;
         }
         Ok((NewBid { source: Some(source), ..new }, turn))
     }
@@ -145,7 +157,7 @@ impl Migrations {
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {
             Some(
-                "no other provider has a free offer of its size, image, traits, price and criteria: see `sublet offer list`",
+                "no other provider has a free offer of its size, image, traits, price, speed and other criteria: see `sublet offer list`",
             )
         } else if none_fits(&Source { needs_ingress: false, ..source.clone() }) {
             Some(
@@ -159,4 +171,17 @@ impl Migrations {
             None
         })
     }
+}
+
+/// The warning for a bid that can get a smaller machine than the one that migrates.
+fn shrinkage(old: &Purchase, new: &NewBid) -> Option<String> {
+    let has = unit_to_ask(new.terms.unit, old.sold_unit()).checked_mul(new.terms.units)?;
+    let asked = whole(&new.terms);
+    (!asked.covers(&has)).then(|| {
+        format!(
+            "it has {}, which no destination offers within the price limit: it may get as little as {}",
+            describe(&has),
+            describe(&asked)
+        )
+    })
 }

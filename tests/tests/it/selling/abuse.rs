@@ -92,6 +92,11 @@ mod selling_suite {
         assert!(said(&provider, &["provider", "blocks"]).await.contains("ticket 4711"));
         told(&buyer, &["lease", "close", lease, "--yes"]).await;
         until_ended(&provider, lease).await;
+        until_offers(&buyer, 1).await;
+        let refused = ask(&buyer, &["rent", "--memory", "256MiB", "--yes"]).await;
+        let is_cancelled =
+            refused.stderr.contains("blocked your account") && !refused.stderr.contains("bid is over");
+        assert!(refused.code == Some(4) && is_cancelled, "{refused:?}");
         let provider = reconfigured(&mut net, "provider", |text| text).await;
         for (endpoint, kind) in [(&victim, "outgoing"), (&public, "published_port")] {
             let found = who(&provider, endpoint, &at).await["matches"][0].take();
