@@ -62,7 +62,7 @@ impl Rates {
     /// The rates that these traits state.
     #[must_use]
     pub fn of(traits: &Traits) -> Option<Self> {
-        let [vcpu, memory_gib, disk_gib] = three::<u64>(traits.value(RATES)?)?;
+        let [vcpu, memory_gib, disk_gib] = numbers::<u64, 3>(traits.value(RATES)?)?;
         (vcpu.max(memory_gib).max(disk_gib) <= MAX_RATE).then_some(Self { vcpu, memory_gib, disk_gib })
     }
 
@@ -168,7 +168,7 @@ pub fn up_to_trait(largest: &Resources) -> String {
 /// The largest machine that these traits state.
 #[must_use]
 pub fn largest_of(traits: &Traits) -> Option<Resources> {
-    let [vcpus, memory_mib, disk_gib] = three(traits.value(UP_TO)?)?;
+    let [vcpus, memory_mib, disk_gib] = numbers(traits.value(UP_TO)?)?;
     Some(Resources { vcpus, memory_mib, disk_gib, ..Resources::default() })
 }
 
@@ -179,12 +179,18 @@ pub fn is_card_trait(text: &str) -> bool {
 }
 
 /// `1:2:3`, in decimal digits alone.
-fn three<T: FromStr>(text: &str) -> Option<[T; 3]> {
+pub(crate) fn numbers<T: FromStr, const N: usize>(text: &str) -> Option<[T; N]> {
     let number = |part: &str| part.bytes().all(|b| b.is_ascii_digit()).then(|| part.parse().ok())?;
     text.split(':').map(number).collect::<Option<Vec<T>>>()?.try_into().ok()
 }
 
 impl OfferTerms {
+    /// The rates of its card at its present price, if it has one.
+    #[must_use]
+    pub fn rates(&self) -> Option<Rates> {
+        Some(Rates::of(&self.traits)?.scaled_to(&self.unit, self.price_per_second))
+    }
+
     /// These terms for a buyer that wants units of at least `wanted`. They are the same unless a rate card enlarges the unit.
     #[must_use]
     pub fn sized(&self, wanted: &Resources) -> Self {

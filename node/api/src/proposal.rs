@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_market::{OfferTerms, Resources, rate_card::Rates};
+use sublet_market::{OfferTerms, Resources, Traits, rate_card::Rates};
 
 use crate::{schema, types::Amount};
 
@@ -106,13 +106,19 @@ pub struct OwnCard {
     /// Its terms, with all of its units.
     #[schemars(with = "schema::OfferTerms")]
     pub terms: OfferTerms,
+    /// The traits that it was posted with. The node has added the others.
+    pub stated_traits: Vec<String>,
 }
 
 impl OwnCard {
     /// The offer with this series.
     #[must_use]
-    pub fn new(series: u64, terms: OfferTerms) -> Self {
-        Self { series: format!("{series:016x}"), terms }
+    pub fn new(series: u64, terms: OfferTerms, stated: &Traits) -> Self {
+        Self {
+            series: format!("{series:016x}"),
+            terms,
+            stated_traits: stated.iter().map(str::to_owned).collect(),
+        }
     }
 }
 
@@ -123,6 +129,9 @@ pub struct Proposal {
     /// What is to be sold. On a node that is no provider yet, it is what the host can spare.
     #[schemars(with = "schema::Resources")]
     pub capacity: Resources,
+    /// What leases and accepted bids hold now. They keep it, also if that is more than `capacity`.
+    #[schemars(with = "schema::Resources")]
+    pub held: Resources,
     /// The body of `POST /v1/offers` that sells it. Its unit is the smallest machine, and `units` the most machines.
     #[schemars(with = "schema::OfferTerms")]
     pub offer: OfferTerms,
@@ -132,9 +141,10 @@ pub struct Proposal {
     pub market: MarketRates,
     /// The rate cards that the node has already. Change one of them in place of posting `offer`.
     pub cards: Vec<OwnCard>,
-    /// The free balance in the Market with which all of the capacity can be leased: the bonds, and the floor.
+    /// The free balance in the Market with which all of the capacity can be leased: the largest bonds that bids can ask
+    /// for, and the floor.
     pub deposit: Amount,
-    /// The free balance with which the smallest machine can be leased.
+    /// The free balance with which the smallest machine can be leased, at the offer's own bond.
     pub min_deposit: Amount,
     /// What 30 days bring with all of the capacity leased, after the market's fee and before gas.
     pub monthly_earnings: Amount,
@@ -146,6 +156,7 @@ impl Proposal {
     pub fn new(capacity: Resources, offer: OfferTerms, market: MarketRates) -> Self {
         Self {
             capacity,
+            held: Resources::default(),
             rates: Rates::of(&offer.traits).unwrap_or_default().into(),
             offer,
             market,

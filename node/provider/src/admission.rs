@@ -33,6 +33,7 @@ use super::{
     declined::{Declined, DeclinedAsks},
     declines::{adapter_decline, busy, decline},
     disks::Disks,
+    drain::is_draining,
     hooks::ProviderHook,
     live_offer::LiveOffer,
     offers::Offers,
@@ -400,6 +401,12 @@ impl Admission {
                 self.offers.units_left(series, commitments).map_err(|e| busy(&e))?,
             )
         };
+        if !request.is_reserved() && is_draining(&self.core.store).map_err(|e| busy(&e))? {
+            return Err(decline(
+                DeclineCode::Capacity,
+                "the host is drained, as for maintenance, and sells nothing now",
+            ));
+        }
         if !free.covers(&need) || left < request.spec.units {
             return Err(decline(
                 DeclineCode::Capacity,

@@ -347,6 +347,11 @@ impl Store {
         self.all_from(R::TABLE, is_wanted)
     }
 
+    /// Whether there is an open record of a kind.
+    pub fn has_any<R: Row>(&self) -> Result<bool, StoreError> {
+        Ok(!self.range::<R>(.., 1)?.is_empty())
+    }
+
     /// Removes a record; no error when it is not there.
     pub fn remove<R: Row>(&self, key: &[u8]) -> Result<(), StoreError> {
         self.0.decoded.forget(R::TABLE, key);

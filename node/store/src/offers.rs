@@ -1,7 +1,7 @@
 //! The templates of a provider's offers.
 
 use serde::{Deserialize, Serialize};
-use sublet_market::{OfferTerms, offer_policy::OfferPolicy};
+use sublet_market::{OfferTerms, Traits, offer_policy::OfferPolicy};
 
 use crate::row;
 
@@ -24,13 +24,24 @@ pub struct OfferTemplate {
     pub ware: bool,
     /// What the node decides about it by itself.
     pub policy: OfferPolicy,
+    /// The traits that the operator has posted it with. Empty for those of 0.2.0 and older.
+    pub stated: Traits,
 }
 
 impl OfferTemplate {
     /// One of the operator's that was never signed.
     #[must_use]
     pub fn new(series: u64, terms: OfferTerms, policy: OfferPolicy) -> Self {
-        Self { series, terms, seq: 0, cancelled: false, live_until: 0, ware: false, policy }
+        Self {
+            series,
+            terms,
+            seq: 0,
+            cancelled: false,
+            live_until: 0,
+            ware: false,
+            policy,
+            stated: Traits::default(),
+        }
     }
 }
 
@@ -51,21 +62,33 @@ struct Stored {
     /// Only on a template that is not really cancelled.
     #[serde(default, skip_serializing_if = "OfferPolicy::is_empty")]
     live_with_policy: OfferPolicy,
+    #[serde(default, skip_serializing_if = "Traits::is_empty")]
+    stated: Traits,
 }
 
 impl From<OfferTemplate> for Stored {
     fn from(template: OfferTemplate) -> Self {
-        let OfferTemplate { series, terms, seq, cancelled, live_until, ware, policy } = template;
+        let OfferTemplate { series, terms, seq, cancelled, live_until, ware, policy, stated } = template;
         let live_with_policy = if cancelled { OfferPolicy::default() } else { policy };
         let cancelled = cancelled || !live_with_policy.is_empty();
-        Self { series, terms, seq, cancelled, live_until, ware, live_with_policy }
+        Self { series, terms, seq, cancelled, live_until, ware, live_with_policy, stated }
     }
 }
 
 impl From<Stored> for OfferTemplate {
     fn from(stored: Stored) -> Self {
-        let Stored { series, terms, seq, cancelled, live_until, ware, live_with_policy: policy } = stored;
-        Self { series, terms, seq, cancelled: cancelled && policy.is_empty(), live_until, ware, policy }
+        let Stored { series, terms, seq, cancelled, live_until, ware, live_with_policy: policy, stated } =
+            stored;
+        Self {
+            series,
+            terms,
+            seq,
+            cancelled: cancelled && policy.is_empty(),
+            live_until,
+            ware,
+            policy,
+            stated,
+        }
     }
 }
 

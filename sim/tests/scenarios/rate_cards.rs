@@ -1,7 +1,7 @@
 //! Offers of any size, and what a provider learns of the demand.
 
 use serde_json::{Value, json};
-use sublet_api::demand::Demand;
+use sublet_api::{demand::Demand, proposal::Proposal};
 use sublet_market::{
     Resources,
     rate_card::{RateCard, Rates},
@@ -105,6 +105,66 @@ fn a_machine_migrates_between_cards_at_its_size() {
             (world.lease(moved).provider, world.machine(moved).unwrap().order.unit),
             (other.node.address, wanted)
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_machine_that_is_larger_than_its_bid_keeps_its_size_where_it_can_and_is_warned_where_not() {
+    scenario(async |world| {
+        let large = json!({ "unit": size(1, 2_048, 2), "units": 1 });
+        selling(world, "ada", "", large).await?;
+        let (buyer, lease) =
+            rented(world, json!({ "max_rate": (RATE * 2).to_string(), "duration": 1_800 })).await?;
+        with_card(world, "ben").await?;
+        sleep(10).await;
+        let warnings = async |times: u64| {
+            let limit = json!({ "max_rate": (RATE * times).to_string() });
+            buyer.order(lease, "migrate/check", limit).await.unwrap()["warnings"].to_string()
+        };
+        let shrinks = warnings(1).await;
+        assert!(
+            shrinks.contains("it has 1 vCPU, 2GiB") && shrinks.contains("as little as 1 vCPU, 512MiB"),
+            "{shrinks}"
+        );
+        assert_eq!(warnings(2).await, "[]");
+        let moved = crate::id_of(&buyer.order(lease, "migrate", json!({})).await?);
+        world.until_running(moved).await?;
+        assert_eq!(world.machine(moved).unwrap().order.unit, size(1, 2_048, 2));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_revival_at_a_higher_limit_replaces_the_bid_that_a_price_rise_has_left_standing() {
+    scenario(async |world| {
+        let provider = with_card(world, "ada").await?;
+        let (buyer, lease) = rented(world, json!({ "max_rate": RATE.to_string() })).await?;
+        let disk = world.machine(lease).unwrap().data();
+        buyer.order(lease, "close", Value::Null).await?;
+        let dearer = json!({ "price_per_second": (RATE * 2).to_string() });
+        provider.node.post(&format!("offers/{}", provider.series), dearer).await?;
+        sleep(120).await;
+        let stalled = crate::id_of(&buyer.order(lease, "revive", json!({ "duration": 600 })).await?);
+        sleep(20).await;
+        let raised = json!({ "duration": 600, "max_rate": (RATE * 2).to_string() });
+        let revived = crate::id_of(&buyer.order(lease, "revive", raised).await?);
+        world.until_running(revived).await?;
+        let machine = world.machine(revived).unwrap();
+        assert_eq!((machine.name(), machine.data()), ("web", disk));
+        assert_eq!(buyer.node.get::<Value>(&format!("bids/{stalled}")).await?["phase"], "cancelled");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_proposed_deposit_covers_the_largest_bond_that_a_bid_can_ask_of_a_full_host() {
+    scenario(async |world| {
+        let provider = with_card(world, "ada").await?;
+        let proposal: Proposal = provider.node.get("provider/proposal").await?;
+        let hour_of_all = u128::from(RATES.price_of(&proposal.capacity).unwrap()) * 3_600;
+        assert!(proposal.deposit.0 >= hour_of_all, "{proposal:?}");
+        assert_eq!(proposal.cards[0].stated_traits.first(), Some(&RATES.to_trait()));
         Ok(())
     });
 }

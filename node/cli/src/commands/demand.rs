@@ -53,7 +53,7 @@ fn text(room: Room, demand: &api::Demand) -> String {
         .column("unfit", |it| it.outcomes.unfit)
         .optional("limit", 3, |it| hourly(it.limit))
         .optional("paid", 1, |it| or_empty(it.paid.map(hourly)))
-        .optional("yours", 2, |it| or_empty(it.own.map(hourly)));
+        .column("yours", |it| or_empty(it.own.map(hourly)));
     let all = &demand.outcomes;
     let counts = [
         (all.won, "won"),

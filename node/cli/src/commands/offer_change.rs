@@ -3,7 +3,6 @@
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use sublet_api::pricing::OfferChange;
-use sublet_market::rate_card::Rates;
 
 use super::{
     dollars, market_price,
@@ -48,9 +47,7 @@ impl Change {
         let series = whole(&client, self.series, true).await?;
         let own = client.full_offers().await?.into_iter().find(|offer| offer.mine && offer.series == series);
         let unit = own.as_ref().map(|offer| offer.terms.unit);
-        let rates = own.as_ref().and_then(|it| {
-            Some(Rates::of(&it.terms.traits)?.scaled_to(&it.terms.unit, it.terms.price_per_second))
-        });
+        let rates = own.as_ref().and_then(|it| it.terms.rates());
         let before = own.and_then(|offer| offer.extras.policy).unwrap_or_default();
         let mut policy = before.clone();
         if self.always {

@@ -153,8 +153,10 @@ pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]
         .filter_map(|offer| Some(format!("\n{}: {}", series(offer, room), remark(offer)?)))
         .collect();
     let record = |offer: &FullOffer| records.iter().find(|record| record.address == offer.provider);
+    // The owner of an offer changes and cancels it by its series.
+    let needs_series = !remarks.is_empty() || offers.iter().any(|offer| offer.mine);
     let table = Table::within(room, offers)
-        .optional("series", if remarks.is_empty() { 3 } else { 0 }, |it| series(it, room))
+        .optional("series", if needs_series { 0 } else { 3 }, |it| series(it, room))
         .optional("provider", 2, |it| if it.mine { "me".into() } else { provider::label(it.provider, room) })
         .column("size", |it| values::size(&it.terms.unit, room))
         .column("price", |it| match it.terms.price_per_second {

@@ -92,7 +92,7 @@ const DOLLAR_STEP: u128 = 1_000_000;
 
 /// `any size up to 8 vCPU, …: 0.5 CTK/h a vCPU, …`, for an offer with a rate card.
 pub(crate) fn describe_card(terms: &OfferTerms) -> Option<String> {
-    let rates = Rates::of(&terms.traits)?.scaled_to(&terms.unit, terms.price_per_second);
+    let rates = terms.rates()?;
     let limit = RateCard::of(&terms.traits).map(|_| format!(" up to {}", describe(&terms.largest_unit())));
     Some(format!("any larger size{}: {rates}", limit.unwrap_or_default()))
 }

@@ -12,8 +12,9 @@ use sublet_api::{
     types::Amount,
 };
 use sublet_market::{
-    OfferTerms, Resources, Traits,
+    DEFAULT_BOND_SECONDS, OfferTerms, Resources, Traits,
     amount::SECONDS_PER_MONTH,
+    limits::MAX_RAISED_BOND_SECONDS,
     rate_card::{MAX_RATE, Rates},
 };
 use sublet_store::{OfferTemplate, is_sublet};
@@ -28,7 +29,6 @@ use crate::state::ApiState;
 const UNIT: Resources =
     Resources { vcpus: 1, memory_mib: 512, disk_gib: 4, gpus: 0, disk_iops: 0, net_mbps: 0 };
 /// Seconds, as `sublet offer post` has them by default.
-const BOND: u32 = 600;
 const MIN_DURATION: u32 = 300;
 const MAX_DURATION: u32 = 30 * 86_400;
 const ACTIVATE_WITHIN: u32 = 300;
@@ -45,7 +45,7 @@ async fn propose(State(state): State<ApiState>, Query(wanted): Query<ProposalWan
     let cards = state.core.store.all_where(is_card)?;
     let current = cards.first().filter(|_| cards.len() == 1).map(|only| &only.terms);
     let market = market(&state).await;
-    let kept = current.filter(|_| !wanted.reprice).and_then(prices::of_card);
+    let kept = current.filter(|_| !wanted.reprice).and_then(OfferTerms::rates);
     let rates = rates(&wanted, kept.unwrap_or_else(|| market.rates.into()))?;
     let mut proposal = Proposal::new(capacity, offer(&capacity, rates, current)?, market);
 
@@ -53,13 +53,16 @@ async fn propose(State(state): State<ApiState>, Query(wanted): Query<ProposalWan
     let full = rates.price_of(&capacity).ok_or_else(too_high)?;
     let unsold = full.saturating_sub(rates.price_of(&held).unwrap_or(full));
     let floor = state.buyer.candidates.floor();
-    let bond_seconds = u128::from(proposal.offer.bond_seconds);
-    let with_bond = |price: u64| Amount(floor.saturating_add(bond_seconds.saturating_mul(price.into())));
-    proposal.min_deposit = with_bond(proposal.offer.price_per_second);
-    proposal.deposit = with_bond(unsold).max(proposal.min_deposit);
+    let with_bond =
+        |price: u64, seconds: u32| Amount(floor.saturating_add(u128::from(price) * u128::from(seconds)));
+    let OfferTerms { price_per_second, bond_seconds, .. } = proposal.offer;
+    proposal.min_deposit = with_bond(price_per_second, bond_seconds);
+    // A bid's bond follows its price limit, so the cheaper a host is, the more seconds of its own rate it locks.
+    proposal.deposit = with_bond(unsold.max(price_per_second), bond_seconds.max(MAX_RAISED_BOND_SECONDS));
+    proposal.held = held;
     let net = full.saturating_sub(state.core.chain.params().fee_per_second(full));
     proposal.monthly_earnings = Amount(SECONDS_PER_MONTH.saturating_mul(net.into()));
-    proposal.cards = cards.into_iter().map(|one| OwnCard::new(one.series, one.terms)).collect();
+    proposal.cards = cards.into_iter().map(|one| OwnCard::new(one.series, one.terms, &one.stated)).collect();
     Ok(Json(proposal))
 }
 
@@ -150,7 +153,7 @@ fn offer(capacity: &Resources, rates: Rates, current: Option<&OfferTerms>) -> Re
         unit,
         units: capacity.units_of(&sized(unit)),
         price_per_second: rates.price_of(&unit).unwrap_or(u64::MAX),
-        bond_seconds: current.map_or(BOND, |terms| terms.bond_seconds),
+        bond_seconds: current.map_or(DEFAULT_BOND_SECONDS, |terms| terms.bond_seconds),
         min_duration: current.map_or(MIN_DURATION, |terms| terms.min_duration),
         max_duration: current.map_or(MAX_DURATION, |terms| terms.max_duration),
         activate_within: current.map_or(ACTIVATE_WITHIN, |terms| terms.activate_within),

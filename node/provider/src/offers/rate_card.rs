@@ -57,7 +57,7 @@ pub(super) fn with_rates(terms: &OfferTerms, rates: Rates) -> Result<Traits, sub
 
 /// States the card of a version: its rates at the version's price, and machines up to what is `free` and the operator allows.
 pub(super) fn state(terms: &mut OfferTerms, free: &Resources) {
-    let Some(rates) = Rates::of(&terms.traits) else { return };
+    let Some(rates) = terms.rates() else { return };
     let allowed = rate_card::largest_of(&terms.traits).unwrap_or(*free);
     let largest = Resources {
         vcpus: free.vcpus.min(allowed.vcpus),
@@ -65,7 +65,7 @@ pub(super) fn state(terms: &mut OfferTerms, free: &Resources) {
         disk_gib: free.disk_gib.min(allowed.disk_gib),
         ..Resources::default()
     };
-    let card = RateCard::new(rates.scaled_to(&terms.unit, terms.price_per_second), largest);
+    let card = RateCard::new(rates, largest);
     let others = terms.traits.iter().filter(|one| !is_card_trait(one)).map(ToOwned::to_owned);
     match within_limit(others.chain(card.to_traits())) {
         Ok(traits) => terms.traits = traits,

@@ -36,6 +36,7 @@ impl Offers {
         }
         self.check_interruptible(&terms.traits)?;
         rate_card::check(&terms, self.adapter.kind()).map_err(EngineError::input)?;
+        template.stated = terms.traits.clone();
         terms.traits = self.complete_traits(&terms).await?;
         template.terms = terms;
         self.capacity.check_size(&template.terms).await?;

@@ -99,7 +99,7 @@ impl Drop for Host {
 }
 
 mod selling_suite {
-    use sublet_market::{amount::parse_rate, rate_card::Rates};
+    use sublet_market::{amount::parse_rate, rate_card::Rates, speed::Speed};
     use sublet_moto::{IMAGE_ID, Moto, MotoOptions, REGION};
     use sublet_tests::images;
 
@@ -161,6 +161,11 @@ mod selling_suite {
         let wanted = Rates::new(parse_rate("3/h").unwrap(), rates.memory_gib, rates.disk_gib);
         let is_new = |card: RateCard| card.rates == wanted && card.largest.memory_mib == 1_024;
         me.until_heard(series, |traits| RateCard::of(traits).is_some_and(is_new)).await;
+
+        me.told(&["provide", "--trait", "tier=gold", "--yes"]).await;
+        let small = me.told(&["provide", "--capacity-memory", "256MiB", "--yes"]).await;
+        let traits = me.until_heard(&small["offers"][0]["series"], |_| true).await;
+        assert!(traits.contains("tier=gold") && Speed::of(&traits).is_some(), "{traits}");
 
         let config = fs::read_to_string(me.config()).unwrap();
         let too_much = me.run(&["provide", "--capacity-vcpus", "9999", "--yes"]).await;

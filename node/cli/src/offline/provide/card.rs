@@ -28,9 +28,6 @@ use crate::{
     values::{self, describe},
 };
 
-/// The keys of the traits that a provider states, and that an offer keeps when it is replaced. The node adds the host's anew.
-const STATED: [&str; 4] = ["region", "uptime", "interruptible", card::UP_TO];
-
 /// The offer. What is not given stays as it is, or comes from the market.
 #[derive(Debug, Args)]
 pub(super) struct CardArgs {
@@ -154,9 +151,9 @@ impl CardArgs {
     fn traits(&self, rates: Rates, current: Option<&OwnCard>) -> anyhow::Result<Traits> {
         let key = |text: &str| text.split('=').next().unwrap_or_default().to_owned();
         let typed: Vec<String> = self.traits.iter().map(|text| key(text)).collect();
-        let earlier = current.into_iter().flat_map(|card| card.terms.traits.iter());
-        let kept = earlier.filter(|text| STATED.contains(&key(text).as_str()) && !typed.contains(&key(text)));
-        let all = kept.map(ToOwned::to_owned).chain(self.traits.iter().cloned()).chain([rates.to_trait()]);
+        let earlier = current.into_iter().flat_map(|card| &card.stated_traits);
+        let kept = earlier.filter(|text| key(text) != card::RATES && !typed.contains(&key(text)));
+        let all = kept.cloned().chain(self.traits.iter().cloned()).chain([rates.to_trait()]);
         Ok(Traits::new(all)?)
     }
 }
@@ -174,6 +171,17 @@ fn step(old: (&OfferTerms, &OfferPolicy), new: (&OfferTerms, &OfferPolicy), of_h
     if is_same { Step::Keep } else { Step::Change }
 }
 
+/// The warning for a capacity that is less than what leases hold.
+fn overdrawn(capacity: &Resources, held: &Resources) -> Option<String> {
+    let held = Resources { gpus: 0, disk_iops: 0, net_mbps: 0, ..*held };
+    (!capacity.covers(&held)).then(|| {
+        format!(
+            "leases hold {} now: they keep it until they end, and nothing more is sold until there is room",
+            describe(&held)
+        )
+    })
+}
+
 impl Card {
     pub(super) fn changes(&self) -> bool {
         self.step != Step::Keep
@@ -187,12 +195,15 @@ impl Card {
     pub(super) fn describe(&self, images: &[String]) -> Facts {
         let Proposal { capacity, rates, monthly_earnings: monthly, cards, .. } = &self.proposal;
         let replaced = cards.first().filter(|_| self.step == Step::Post);
+        let traits: Vec<&str> = self.terms.traits.iter().filter(|one| !card::is_card_trait(one)).collect();
         Facts::of("capacity", describe(capacity))
+            .rows("warning", overdrawn(capacity, &self.proposal.held))
             .row(
                 "machines",
                 format!("up to {}, of any size from {}", self.terms.units, describe(&self.terms.unit)),
             )
             .row("images", images.join(", "))
+            .rows("traits", (!traits.is_empty()).then(|| traits.join(" ")))
             .row("prices", Rates::from(*rates))
             .rows("smallest", self.policy.price.map(|rule| format!("price {rule}")))
             .row("market", self.market())
@@ -286,6 +297,14 @@ mod tests {
             burn: false,
             traits: Traits::new(traits.iter().copied()).unwrap(),
         }
+    }
+
+    #[test]
+    fn a_capacity_below_what_leases_hold_is_warned_of() {
+        let size = |vcpus, memory_mib| Resources { vcpus, memory_mib, disk_gib: 9, ..Resources::default() };
+        assert_eq!(overdrawn(&size(2, 512), &Resources { net_mbps: 100, ..size(2, 512) }), None);
+        let warning = overdrawn(&size(2, 512), &size(1, 1_024)).unwrap();
+        assert!(warning.starts_with("leases hold 1 vCPU, 1GiB, 9GiB disk now"), "{warning}");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use anyhow::Context as _;
 use sublet_api::types::Amount;
 use sublet_base::home::write_atomic;
 use sublet_daemon::{config::Config, identity};
+use sublet_market::{DEFAULT_BOND_SECONDS, limits::MAX_RAISED_BOND_SECONDS};
 
 use super::{Plan, draft::Draft};
 use crate::{
@@ -16,8 +17,6 @@ use crate::{
 };
 
 const SECTION: &str = "aws";
-/// Of a generated offer, seconds.
-const BOND: u128 = 600;
 
 /// Writes the section, or those of its keys whose flags were typed.
 pub(super) fn prepare(flags: &AwsArgs, explicit: &Explicit, draft: &mut Draft) -> anyhow::Result<()> {
@@ -82,10 +81,15 @@ pub(super) async fn plan(context: &Context, config: &Config) -> anyhow::Result<P
         );
     }
     let floor = Box::pin(holdings(context)).await?.floor.0;
-    let with_bond = |rate: Option<u128>| Amount(floor.saturating_add(rate.unwrap_or(0).saturating_mul(BOND)));
+    let with_bond = |rate: Option<u128>, seconds: u32| {
+        Amount(floor.saturating_add(rate.unwrap_or(0).saturating_mul(seconds.into())))
+    };
     let all = listings().map(|one| u128::from(one.price_per_second).saturating_mul(one.left.into()));
     let one = listings().map(|one| u128::from(one.price_per_second)).min();
-    let bonds = (with_bond(all.reduce(u128::saturating_add)), with_bond(one));
+    let bonds = (
+        with_bond(all.reduce(u128::saturating_add), MAX_RAISED_BOND_SECONDS),
+        with_bond(one, DEFAULT_BOND_SECONDS),
+    );
     let text =
         format!("{}\nAWS bills you a few minutes for a trial boot of each new image", aws::plan(&estimates));
     Ok(Plan { text, card: None, bonds })

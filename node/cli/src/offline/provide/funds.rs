@@ -22,7 +22,7 @@ pub(super) async fn deposit(
         Ok(amount) => {
             if wallet.free.0.saturating_add(amount) < all.0 {
                 note!(
-                    "warning: the bonds of a full host need {} in the Market, so not all of it sells",
+                    "warning: the bonds of a full host can need {} in the Market, so not all of it may sell",
                     all.at_least()
                 );
             }

@@ -25,18 +25,13 @@ const ONE_VCPU: Resources =
 const DEFAULT_USD: Usd = Usd(BASE_UNITS_PER_CTK / 100);
 const DEFAULT_RATE: u64 = 1_000_000_000_000_000_000 / 3_600;
 
-/// The rates of an offer with a rate card, at its present price.
-pub(super) fn of_card(terms: &OfferTerms) -> Option<Rates> {
-    Some(Rates::of(&terms.traits)?.scaled_to(&terms.unit, terms.price_per_second))
-}
-
 /// The rates of other providers' `offers`, or else an estimate from those and their `trades`. `None` if nobody sells.
 pub(super) fn of_market(offers: &[(Address, OfferTerms)], trades: &[Trade], now: u64) -> Option<MarketRates> {
     let is_plain = |unit: &Resources| unit.vcpus > 0 && unit.gpus == 0;
     let offers = offers.iter().filter(|(_, terms)| {
         is_plain(&terms.unit) && !is_interruptible(&terms.traits) && !is_sublet(&terms.traits)
     });
-    let cards = offers.clone().filter_map(|(provider, terms)| Some((*provider, of_card(terms)?)));
+    let cards = offers.clone().filter_map(|(provider, terms)| Some((*provider, terms.rates()?)));
     vote(cards, PriceBasis::RateCards).or_else(|| {
         let asked = offers
             .map(|(provider, terms)| (*provider, PROPORTIONS.scaled_to(&terms.unit, terms.price_per_second)));
