@@ -268,7 +268,7 @@ impl Offers {
         valid_until: u64,
     ) -> Offer {
         let mut terms = self.terms_of(template, units, valid_until);
-        rate_card::state(&mut terms, free);
+        rate_card::state(&mut terms, &self.adapter.capabilities().for_one_machine(free));
         terms.offer(OfferVersion {
             provider: self.core.account.maker(),
             node: self.core.node,

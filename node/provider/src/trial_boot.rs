@@ -228,7 +228,7 @@ impl TrialBoots {
         room: &Resources,
     ) -> Result<LeaseOrder, EngineError> {
         let maker = self.core.account.maker();
-        if let Some(wide) = speeds::widened(terms, room)
+        if let Some(wide) = speeds::widened(terms, &self.adapter.capabilities().for_one_machine(room))
             && let Ok(order) = self.machine().order(maker, &wide, image).await
         {
             return Ok(order);

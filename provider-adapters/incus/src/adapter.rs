@@ -35,7 +35,7 @@ use crate::{
     machine::{self, Entry, READY, STOPPED},
     network,
     server::Kind,
-    spare::DiskLimit,
+    spare::{self, DiskLimit},
 };
 
 const PAUSE: Duration = Duration::from_millis(200);
@@ -60,6 +60,8 @@ pub struct Incus {
     images: OnceCell<Images>,
     noted: Lock<Option<Instant>>,
     disk_limit: DiskLimit,
+    /// The threads and the memory of the largest member, as [`Backend::check`] has found them.
+    largest: Lock<Option<Resources>>,
 }
 
 impl Incus {
@@ -86,6 +88,7 @@ impl Incus {
             images,
             noted,
             disk_limit,
+            largest: Lock::default(),
         })
     }
 
@@ -300,6 +303,7 @@ impl Backend for Incus {
         can.bulk_meter = Some(self);
         can.snapshots = Some(self);
         can.kept_disks = Some(self);
+        can.largest = *self.largest.lock().unwrap_or_else(PoisonError::into_inner);
         can
     }
 
@@ -319,6 +323,8 @@ impl Backend for Incus {
             Some(_) => {}
         }
         self.images().await?;
+        let largest = spare::largest_member(&self.client).await;
+        *self.largest.lock().unwrap_or_else(PoisonError::into_inner) = largest;
         network::ensure(&self.client, &self.config, is_cluster).await?;
         self.adopt_addresses().await
     }
@@ -335,7 +341,15 @@ impl Backend for Incus {
     }
 
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        capacity::fit_spec(&self.config, self.images().await?, spec, manifest)
+        capacity::fit_spec(&self.config, self.images().await?, spec, manifest)?;
+        // The server would give a container fewer CPUs without a word.
+        let total = spec.total().unwrap_or_default();
+        let most = self.capabilities().for_one_machine(&total);
+        if most == total {
+            return Ok(());
+        }
+        let remedy = format!("ask for at most {} vCPU and {} MiB", most.vcpus, most.memory_mib);
+        Err(AdapterError::permanent("no server here is as large as this machine", remedy))
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {

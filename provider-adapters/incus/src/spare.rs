@@ -110,6 +110,20 @@ pub async fn spare_capacity(config: &IncusConfig) -> Result<Resources, AdapterEr
     Ok(Resources { disk_gib: number((pool.free - pool.free / 10) >> 30), ..spare })
 }
 
+/// The threads and the memory of the member that has the most threads; `None` if none tells them.
+pub(crate) async fn largest_member(client: &Client) -> Option<Resources> {
+    let number = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+    let mut largest = (0, 0);
+    for target in targets(client).await.ok()? {
+        let path = format!("/1.0/resources?target={target}");
+        if let Ok(Ok(Some(Levels { cpu, memory, .. }))) = timeout(MEASURE_WITHIN, client.get(&path)).await {
+            largest = largest.max((number(cpu.total), number(memory.total >> 20)));
+        }
+    }
+    let (vcpus, memory_mib) = largest;
+    (vcpus > 0 && memory_mib > 0).then(|| Resources { vcpus, memory_mib, ..Resources::default() })
+}
+
 /// The project's images with an alias `sublet/NAME`, by that name, with the default settings.
 ///
 /// # Errors

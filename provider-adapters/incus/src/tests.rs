@@ -103,6 +103,13 @@ async fn a_server_tells_what_it_can_spare_and_which_images_are_for_sale() {
 }
 
 #[tokio::test]
+async fn the_largest_machine_is_one_member_and_not_their_sum() {
+    let (adapter, _dir) = with_pool("zfs", Some(50));
+    let largest = crate::spare::largest_member(&adapter.client).await;
+    assert_eq!(largest, Some(Resources { vcpus: 16, memory_mib: 65_536, ..Resources::default() }));
+}
+
+#[tokio::test]
 async fn only_a_kind_that_all_images_boot_is_offered() {
     for (isolation, driver, kinds, expected) in [
         (Isolation::Auto, "lxc | qemu", &[CONTAINER][..], "isolation=container"),

@@ -1,6 +1,9 @@
 //! The optional capabilities of one backend.
 
-use sublet_market::traits::{LIVE, TAKES_BUILDS};
+use sublet_market::{
+    Resources,
+    traits::{LIVE, TAKES_BUILDS},
+};
 
 use super::{
     access::{Isolation, PortChanges, SerialConsole, Udp},
@@ -20,6 +23,8 @@ macro_rules! capabilities {
         #[non_exhaustive]
         pub struct Capabilities<'a> {
             $(#[doc = concat!("See [`", stringify!($capability), "`].")] pub $name: Option<&'a dyn $capability>,)*
+            /// The vCPUs and the memory of the largest machine, where that can be less than the capacity, as in a cluster.
+            pub largest: Option<Resources>,
         }
 
         impl<'a> Capabilities<'a> {
@@ -31,6 +36,19 @@ macro_rules! capabilities {
             )*
         }
     };
+}
+
+impl Capabilities<'_> {
+    /// What one machine can have of `free`.
+    #[must_use]
+    pub fn for_one_machine(&self, free: &Resources) -> Resources {
+        let largest = self.largest.unwrap_or(*free);
+        Resources {
+            vcpus: free.vcpus.min(largest.vcpus),
+            memory_mib: free.memory_mib.min(largest.memory_mib),
+            ..*free
+        }
+    }
 }
 
 const USE_ANOTHER: &str = "use another backend";
