@@ -142,7 +142,7 @@ fn a_minimum_speed_passes_over_a_cheaper_host_in_quotes_bids_deployments_and_mig
         sleep(20).await;
         let lease = answering(world)[0].order.lease;
         let refused = kim.node.post(&format!("leases/{lease}/migrate"), json!({})).await.unwrap_err();
-        assert!(refused.to_string().contains("no other provider"), "{refused}");
+        assert!(refused.to_string().contains("lower --min-speed"), "{refused}");
         kim.node.post(&format!("leases/{lease}/migrate/check?min_speed=200"), json!({})).await?;
         Ok(())
     });

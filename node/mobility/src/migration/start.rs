@@ -14,7 +14,7 @@ use sublet_buyer::{
 };
 use sublet_core::EngineError;
 use sublet_market::{
-    Explanation, Traits,
+    Explanation, TradeTerms, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
     traits::LIVE,
 };
@@ -152,13 +152,30 @@ impl Migrations {
 
     /// Why no offer in the book can take a machine, if none can.
     fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
-        let mut quotes = self.buyer.candidates.quotes_once_funded(&new.terms, &new.policy)?;
-        quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
+        let offers = |terms: &TradeTerms, policy: &_| {
+            let mut quotes = self.buyer.candidates.quotes_once_funded(terms, policy)?;
+            quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
+            Ok::<_, EngineError>(quotes)
+        };
+        let quotes = offers(&new.terms, &new.policy)?;
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {
-            Some(
-                "no other provider has a free offer of its size, image, traits, price, speed and other criteria: see `sublet offer list`",
-            )
+            let dearer = TradeTerms {
+                max_rate: new.terms.max_rate.saturating_mul(1_000),
+                min_bond: Some(0),
+                ..new.terms.clone()
+            };
+            let mut slower = new.policy.clone();
+            slower.min_speed = 0;
+            Some(if !offers(&new.terms, &slower)?.is_empty() {
+                "no other provider that fits is fast enough: lower --min-speed"
+            } else if !offers(&dearer, &new.policy)?.is_empty() {
+                "no other provider that fits is within its price limit and locks its bond: raise --max-rate"
+            } else if new.terms.provider.is_some() {
+                "that provider has no free offer of its size, image and traits: see `sublet offer list`, or leave out --to"
+            } else {
+                "no other provider has a free offer of its size, image, traits and other criteria: see `sublet offer list`"
+            })
         } else if none_fits(&Source { needs_ingress: false, ..source.clone() }) {
             Some(
                 "a live migration needs an offer of exactly its size, hypervisor and processor, and there is none: migrate with --cold",
