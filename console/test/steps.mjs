@@ -13,6 +13,7 @@ import { jobs } from './jobs.mjs';
 import { launching, overBudget, renting } from './launch.mjs';
 import { ending, running, terminal } from './machine.mjs';
 import { offers, records } from './market.mjs';
+import { members } from './members.mjs';
 import { payments } from './payments.mjs';
 import { phone } from './phone.mjs';
 import { maintaining, selling } from './provider.mjs';
@@ -137,6 +138,7 @@ export const steps = [
   ...ending,
 
   ...identity,
+  ...members,
 
   ...bills,
 

@@ -3,6 +3,7 @@
 use std::{
     fmt,
     io::{self, Write as _},
+    path::PathBuf,
     process::ExitCode,
 };
 
@@ -23,6 +24,9 @@ struct Arguments {
     /// Run one job of this size in place of a random market
     #[arg(long, num_args = 2, value_names = ["TASKS", "MACHINES"])]
     job: Vec<u32>,
+    /// Write the chain's blocks that have transactions to this file, as JSON: each with its time and its signed transactions
+    #[arg(long, value_name = "FILE")]
+    blocks: Option<PathBuf>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -32,7 +36,7 @@ struct Arguments {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let Arguments { seed, settings, bytecode, job, json, log } = Arguments::parse();
+    let Arguments { seed, settings, bytecode, job, blocks, json, log } = Arguments::parse();
     let timer: fn(&mut Writer<'_>) -> fmt::Result =
         |line| write!(line, "{:7.1}", sublet_sim::elapsed().as_secs_f64());
     tracing_subscriber::fmt()
@@ -41,9 +45,12 @@ fn main() -> anyhow::Result<ExitCode> {
         .with_ansi(false)
         .with_writer(io::stderr)
         .init();
-    let history = simulate_on(bytecode, seed, async move |world| match job[..] {
-        [tasks, machines] => large_job(world, tasks, machines).await,
-        _ => random_market(world, settings).await,
+    let history = simulate_on(bytecode, seed, async move |world| {
+        match job[..] {
+            [tasks, machines] => large_job(world, tasks, machines).await?,
+            _ => random_market(world, settings).await?,
+        }
+        blocks.map_or(Ok(()), |file| Ok(std::fs::write(file, serde_json::to_vec(&world.signed_blocks())?)?))
     });
     let mut out = io::stdout().lock();
     if json {

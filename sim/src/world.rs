@@ -6,7 +6,8 @@ use std::{
 };
 
 use alloy::{
-    primitives::{Address, B256, keccak256},
+    eips::Encodable2718 as _,
+    primitives::{Address, B256, Bytes, keccak256},
     signers::local::PrivateKeySigner,
 };
 use anyhow::{Context as _, ensure};
@@ -180,6 +181,14 @@ impl World {
 
     pub(crate) fn model(&self) -> RefMut<'_, Model> {
         self.model.borrow_mut()
+    }
+
+    /// The chain's blocks that have transactions: each with its time, and those as they were signed.
+    pub fn signed_blocks(&self) -> Vec<(u64, Vec<Bytes>)> {
+        let chain = self.outside.chain.lock();
+        let signed = |hash: &B256| Bytes::from(chain.mined[hash].tx.encoded_2718());
+        let used = chain.blocks.values().filter(|block| !block.transactions.is_empty());
+        used.map(|block| (block.header.timestamp, block.transactions.iter().map(signed).collect())).collect()
     }
 
     /// The machines of all hosts.

@@ -14,6 +14,7 @@ import Peers from '@lucide/svelte/icons/network';
 import Receipt from '@lucide/svelte/icons/receipt-text';
 import Server from '@lucide/svelte/icons/server';
 import Store from '@lucide/svelte/icons/store';
+import Users from '@lucide/svelte/icons/users';
 import Zap from '@lucide/svelte/icons/zap';
 import type { Component } from 'svelte';
 
@@ -34,6 +35,7 @@ import Launch from './Launch.svelte';
 import Machine from './Machine.svelte';
 import Machines from './Machines.svelte';
 import Market from './Market.svelte';
+import Members from './Members.svelte';
 import Network from './Network.svelte';
 import Overview from './Overview.svelte';
 import Provider from './Provider.svelte';
@@ -49,6 +51,8 @@ interface Page {
   show: Component;
   /** The page of the menu that it belongs to. */
   under?: PageName;
+  /** The menu has it only in a private market. */
+  isPrivate?: boolean;
 }
 
 export const pages: Record<PageName, Page> = {
@@ -73,6 +77,7 @@ export const pages: Record<PageName, Page> = {
   reservations: { show: Reservations },
   bills: { show: Bills },
   provider: { show: Provider },
+  members: { show: Members, isPrivate: true },
   identity: { show: Identity },
   network: { show: Network },
 };
@@ -98,6 +103,7 @@ export const menu: { group?: keyof typeof t.nav.groups; links: [PageName, Icon][
       ['reservations', CalendarClock],
       ['bills', Receipt],
       ['provider', HandCoins],
+      ['members', Users],
     ],
   },
   {

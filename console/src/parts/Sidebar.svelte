@@ -5,15 +5,22 @@
   import Plus from '@lucide/svelte/icons/plus';
   import X from '@lucide/svelte/icons/x';
 
-  import { logOut } from '../lib/api';
+  import { get, logOut } from '../lib/api';
   import { forgetAll } from '../lib/history';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
+  import type { MarketInfo } from '../lib/types';
   import { type PageName, menu, pages } from '../pages';
   import Amount from './Amount.svelte';
 
   let { page, open = $bindable() }: { page: PageName; open: boolean } = $props();
   let toggle: HTMLButtonElement;
+  let isPrivate = $state(false);
+  const isUp = $derived(node.status !== undefined);
+
+  $effect(() => {
+    if (isUp) void get<MarketInfo>('/v1/market').then((market) => (isPrivate = Boolean(market.private_market)), () => undefined);
+  });
 
   const current = (link: PageName) => (page === link ? 'page' : pages[page].under === link ? 'true' : undefined);
 
@@ -44,7 +51,7 @@
       {#each menu as { group, links }, at (at)}
         {#if group}<p id="group-{group}">{t.nav.groups[group]}</p>{/if}
         <ul aria-labelledby={group && `group-${group}`}>
-          {#each links as [link, Glyph] (link)}
+          {#each links.filter(([link]) => isPrivate || !pages[link].isPrivate) as [link, Glyph] (link)}
             <li><a href="#/{link}" aria-current={current(link)} onclick={close}><Glyph />{t.pages[link]}</a></li>
           {/each}
         </ul>

@@ -3,7 +3,7 @@
 //! An invitation's [`Code`] says where the node is, and holds a one-time key. The client connects as that key, and names its own
 //! key and token in a [`Redemption`].
 
-mod code;
+pub(crate) mod code;
 
 use alloy_primitives::{B256, keccak256};
 use schemars::JsonSchema;

@@ -25,6 +25,7 @@ mod money;
 mod node;
 mod parameter;
 mod payments;
+mod private_market;
 mod programs;
 mod proposal;
 mod rented;
@@ -53,6 +54,7 @@ pub use self::{
     money::*,
     node::*,
     payments::*,
+    private_market::*,
     programs::*,
     proposal::*,
     rented::*,
@@ -96,6 +98,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Credentials and access", access::all()),
         ("Contexts", contexts::all()),
         ("The market and its chain", chain::all()),
+        ("Private markets", private_market::all()),
     ]
     .into_iter()
 }

@@ -40,6 +40,7 @@ pub mod market;
 pub mod nets;
 pub mod payments;
 pub mod pricing;
+pub mod private_market;
 pub mod programs;
 pub mod proposal;
 pub mod providers;

@@ -25,6 +25,9 @@ pub struct MarketInfo {
     pub hosts_workers: bool,
     /// What the gas of one trade costs now, in wei; null if the chain has not told in time.
     pub trade_gas_wei: Option<Amount>,
+    /// The market's name, if it is a private one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private_market: Option<String>,
 }
 
 /// `POST /v1/chain/query`: a request of Ethereum's JSON-RPC that only reads.

@@ -64,8 +64,12 @@ const NOUNS: &str = "\
     walrus whale willow wolf wren";
 
 /// A name such as `calm-heron`, the same on every node. It is a memory aid only: anybody can find an address with a given name.
+/// A member of a private market has [its own](crate::private_market::names) instead.
 #[must_use]
 pub fn short_name(address: Address) -> String {
+    if let Some(name) = crate::private_market::names::of(address) {
+        return name;
+    }
     let hash = keccak256(address);
     let word =
         |words: &'static str, byte: u8| words.split(' ').nth(usize::from(byte >> 1)).unwrap_or_default();

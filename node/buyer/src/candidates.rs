@@ -51,13 +51,21 @@ pub struct Candidates {
     hooks: Hooks,
     /// The minimum free balance that a maker's orders need to count, base units.
     floor: u128,
+    /// Whether a bid asks for a bond by default.
+    pub(crate) bonds: bool,
     pub(crate) auctions: Auctions,
 }
 
 impl Candidates {
     pub(crate) fn new(core: &Arc<Core>, hooks: &Hooks, settings: &BuyerSettings) -> Arc<Self> {
         let auctions = Auctions::new(settings.collect_for);
-        Arc::new(Self { core: core.clone(), hooks: hooks.clone(), floor: settings.floor, auctions })
+        Arc::new(Self {
+            core: core.clone(),
+            hooks: hooks.clone(),
+            floor: settings.floor,
+            bonds: settings.bonds,
+            auctions,
+        })
     }
 
     /// What the book says to a bid, with what is known of the providers' credentials.
@@ -248,7 +256,7 @@ impl Candidates {
             spec: spec.hash_struct(),
             node: self.core.node,
             max_rate: terms.max_rate,
-            min_bond: terms.least_bond(),
+            min_bond: if self.bonds { terms.least_bond() } else { terms.min_bond.unwrap_or(0) },
             min_points: terms.min_points,
             duration: terms.duration,
             max_activate_within: terms.max_activate_within,

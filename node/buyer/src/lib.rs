@@ -85,6 +85,8 @@ const MANY_PURCHASES: usize = 32;
 pub struct BuyerSettings {
     /// The least free balance that a maker's orders need to count, base units.
     pub floor: u128,
+    /// Whether a bid that names no bond asks for the default one, or for none.
+    pub bonds: bool,
     /// How long a paid machine may be out of reach before its lease is ended.
     pub give_up_after: Duration,
     /// How long quotes for a new bid are collected before the best provider is asked. Without it, they are waited

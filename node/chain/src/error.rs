@@ -31,6 +31,9 @@ pub enum ChainError {
         /// What the transport said.
         reason: String,
     },
+    /// The chain of a private market does not answer, and why.
+    #[error("the market's chain is not available: {0}")]
+    Embedded(String),
     /// The RPC answered with an error that is not a revert.
     #[error(
         "the RPC at {url} refused {method}: {reason}; check that `chain.rpc_url` is a full Ethereum JSON-RPC"
@@ -404,6 +407,7 @@ impl ChainError {
         matches!(
             self,
             Self::Unreachable { .. }
+                | Self::Embedded(_)
                 | Self::Rpc { .. }
                 | Self::FeeTooHigh { .. }
                 | Self::FeeAboveStake { .. }

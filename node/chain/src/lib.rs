@@ -119,7 +119,7 @@ pub use query::{query, trade_gas_wei};
 pub use released::ContractFault;
 pub use replace::{deploy_released, replace_faulty};
 pub use reservation_call::ReservationCall;
-pub use rpc::Head;
+pub use rpc::{EMBEDDED_SCHEME, Head};
 pub use sender::{Fees, Flight, GasOracle, Journal, Mined, Relayed, SendOptions, Sent};
 pub use signed::{read_end, read_relayed};
 pub use time::SeenHead;

@@ -45,6 +45,11 @@ use crate::{
     transport::{self, RpcTransport},
 };
 
+/// In place of a URL, this and a path name the Unix socket on which a node serves its copy of a private market's chain.
+pub const EMBEDDED_SCHEME: &str = "embedded:";
+/// What errors call that endpoint.
+pub(crate) const EMBEDDED_LABEL: &str = "this home's node";
+
 /// A block, as far as the node needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
@@ -87,6 +92,8 @@ struct Endpoint {
 impl Endpoint {
     fn new(url: &str, transport: Option<&Arc<dyn RpcTransport>>) -> Result<Self, ChainError> {
         let bad = |reason: String| ChainError::Url { url: url.to_owned(), reason };
+        let socket = url.strip_prefix(EMBEDDED_SCHEME);
+        let url = if socket.is_some() { "http://localhost" } else { url };
         let parsed: reqwest::Url = url.parse().map_err(|e| bad(format!("{e}")))?;
         if !matches!(parsed.scheme(), "http" | "https") || parsed.host_str().is_none() {
             return Err(bad("it must start with http:// or https://".into()));
@@ -94,9 +101,9 @@ impl Endpoint {
         let carrier = match transport {
             Some(transport) => Arc::clone(transport),
             // Without a time-out of its own: `ask` has one for every question.
-            None => Arc::new(http_client(&parsed).build().map_err(|e| bad(root_cause(&e)))?),
+            None => Arc::new(over(socket, http_client(&parsed)).build().map_err(|e| bad(root_cause(&e)))?),
         };
-        let label = label(&parsed);
+        let label = if socket.is_some() { EMBEDDED_LABEL.to_owned() } else { label(&parsed) };
         let throttle = Arc::default();
         let provider = RootProvider::new(transport::client(carrier, parsed, Arc::clone(&throttle)));
         Ok(Self { provider, label, throttle, span_limit: Mutex::default() })
@@ -244,6 +251,11 @@ impl Rpc {
         match error {
             RpcError::ErrorResp(payload) => ChainError::Rpc { url, method, reason: clip(&payload.message) },
             RpcError::Transport(kind) => match kind.as_http_error() {
+                Some(http) if url == EMBEDDED_LABEL => ChainError::Embedded(http.body.clone()),
+                None if url == EMBEDDED_LABEL => ChainError::Embedded(format!(
+                    "this home's node serves it, and does not answer ({}): run `sublet node start`",
+                    root_cause(kind)
+                )),
                 Some(http) => ChainError::Rpc {
                     url,
                     method,
@@ -389,6 +401,21 @@ fn label(url: &reqwest::Url) -> String {
 pub(crate) fn http_client(url: &reqwest::Url) -> reqwest::ClientBuilder {
     let http = reqwest::Client::builder();
     if is_loopback(url) { http.no_proxy() } else { http }
+}
+
+/// Connects to a Unix socket, if there is one.
+#[cfg(unix)]
+fn over(socket: Option<&str>, http: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
+    match socket {
+        Some(path) => http.unix_socket(path).tls_certs_only([]),
+        None => http,
+    }
+}
+
+/// No node runs on such a system.
+#[cfg(not(unix))]
+fn over(_: Option<&str>, http: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
+    http
 }
 
 fn is_loopback(url: &reqwest::Url) -> bool {

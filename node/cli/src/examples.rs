@@ -22,6 +22,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &["up"],
         &[
             ("sublet up --network network.json --publisher PEERID", "a new home on this market"),
+            ("sublet up --invite CODE", "join a private market"),
             ("sublet up --deposit 25", "again, with more money in the Market"),
         ],
     ),
@@ -198,6 +199,15 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
             ("sublet node start", "in the background"),
             ("sublet node logs -f", "what it does"),
             ("sublet node stop", "paid machines keep running"),
+        ],
+    ),
+    (
+        &["market"],
+        &[
+            ("sublet market create lab", "a private market on this host"),
+            ("sublet market invite --name ada --credit 100/month", "prints the line with which ada joins"),
+            ("sublet market members", "who has used and contributed what"),
+            ("sublet market continue --key founder.key", "on a member's host, after the first was lost"),
         ],
     ),
     (

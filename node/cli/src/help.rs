@@ -104,6 +104,7 @@ pub(crate) const GROUPS: [Group; 5] = [
         title: "Network",
         common: &[
             ("up", "Join a market and start a node"),
+            ("market", "Run a private market for your group"),
             ("status", "Show what you have, and what needs attention"),
             ("console", "Open the web console"),
             ("devnet", "Run a test market on this machine"),

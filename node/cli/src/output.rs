@@ -9,11 +9,15 @@ use std::{
     process::ExitCode,
 };
 
+use alloy_primitives::Address;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
-use sublet_api::client::{ClientError, UNREACHABLE};
+use sublet_api::{
+    client::{ClientError, UNREACHABLE},
+    private_market::names,
+};
 use sublet_market::{
     amount::{format_about, format_hourly, format_monthly},
     text::is_deceptive,
@@ -234,6 +238,11 @@ impl Room {
     pub(crate) fn hex(self, value: impl ToString) -> String {
         if self.is_wide() { value.to_string() } else { short(&value) }
     }
+
+    /// An account: whole in a wide list, and otherwise as [`who`].
+    pub(crate) fn account(self, account: Address) -> String {
+        if self.is_wide() { account.to_string() } else { who(account) }
+    }
 }
 
 /// A lease's rate in short: `9 CTK/h`, or `reserved`.
@@ -264,6 +273,11 @@ pub(crate) fn lower_case(state: impl Debug) -> String {
 /// A value that may be missing, as a cell of a table.
 pub(crate) fn or_empty(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// A member of a private market by its name, and any other account in [`short`].
+pub(crate) fn who(account: Address) -> String {
+    names::of(account).unwrap_or_else(|| short(&account))
 }
 
 /// The first and last digits of a long hexadecimal value.

@@ -21,7 +21,7 @@ use crate::{
     examples, help, legacy,
     offline::{
         KEEPER_COMMAND, adopt_token_of, bill, chain, devnet, doctor, faucet, home, image, infra, init,
-        keep_machine, machines, network, node, notify, provide, up,
+        keep_machine, machines, market, network, node, notify, provide, up,
     },
     output::Output,
     placement,
@@ -183,6 +183,9 @@ enum Command {
     /// Deploy the contracts, or verify those of a deployment file.
     #[command(subcommand)]
     Chain(chain::Chain),
+    /// Run a private market for people who know each other.
+    #[command(subcommand)]
+    Market(market::MarketCommand),
     /// Create and verify network files, with which others join a market.
     #[command(subcommand)]
     Network(network::NetworkCommand),
@@ -286,6 +289,7 @@ impl Cli {
 
 impl Command {
     /// `named` is the context of `--context` or `SUBLET_CONTEXT`.
+    #[expect(clippy::too_many_lines, reason = "it has one line for each command")]
     async fn run(self, context: &Context, named: Option<&str>) -> anyhow::Result<()> {
         match self {
             Self::Up(command) => command.run(context).await,
@@ -334,6 +338,7 @@ impl Command {
             Self::Points(command) => command.run(context).await,
             Self::Faucet(command) => command.run(context).await,
             Self::Chain(command) => command.run(context).await,
+            Self::Market(command) => command.run(context).await,
             Self::Network(command) => command.run(context).await,
             #[cfg(not(target_os = "linux"))]
             Self::Devnet(_) => Err(placement::needs_linux("devnet").into()),

@@ -279,7 +279,13 @@ pub(crate) struct LeaseArg {
 
 /// A provider that money may go to. Short names and prefixes can be imitated.
 pub(crate) fn provider(text: &str) -> anyhow::Result<Address> {
-    text.parse().ok().context("expected the provider's whole address: `sublet provider show NAME` prints it")
+    account(text).ok().context("expected the provider's whole address: `sublet provider show NAME` prints it")
+}
+
+/// An address, or the name of a member of a private market.
+pub(crate) fn account(text: &str) -> anyhow::Result<Address> {
+    let known = sublet_api::private_market::names::account(text).or_else(|| text.parse().ok());
+    known.context("expected an address of 40 hexadecimal digits, or in a private market a member's name")
 }
 
 /// A node by its key, or by its peer id.

@@ -5,6 +5,7 @@ mod application_host;
 mod causes;
 mod fees;
 mod maintenance;
+mod private_market;
 mod relaying;
 mod rented;
 mod selling;
@@ -79,7 +80,13 @@ pub fn of_incident(Incident { kind, subject, at, what, remedy }: Incident) -> Co
 /// All conditions of a running node, the most urgent first.
 pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     let mut all = of_records(&state.records())?;
-    all.extend(of_chain(state));
+    let private = state.embedded.as_deref().and_then(|chain| private_market::of_market(chain, &state.core));
+    // It names the cause of a chain that stands still.
+    all.extend(of_chain(state).filter(|it| private.is_none() || it.kind != "chain_down"));
+    all.extend(private);
+    if let Some(market) = &state.embedded {
+        all.extend(private_market::of_leases(market, &state.core)?);
+    }
     for (lease, what) in state.services.confidential.tenant.absent_holders()? {
         let remedy = format!("start those nodes, or replace them: sublet lease key-holders {lease} PEER…");
         all.push(condition(Severity::Warning, ("key_holder_absent", lease), what, remedy));

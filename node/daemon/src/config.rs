@@ -25,6 +25,7 @@ mod p2p;
 mod parse;
 mod power;
 mod pricing;
+mod private;
 mod problem;
 mod provider;
 #[cfg(test)]
@@ -50,7 +51,7 @@ pub(crate) use self::chain::WEI_PER_GWEI;
 pub use self::{
     abuse::{HistoryConfig, NewcomersConfig},
     api::{ApiConfig, ApiTlsConfig},
-    chain::ChainConfig,
+    chain::{ChainConfig, EMBEDDED},
     cloudwatch::CloudWatchConfig,
     confidential::{ConfidentialConfig, MinTcbConfig, TcbConfig},
     gasless::GaslessConfig,
@@ -213,7 +214,7 @@ impl Config {
         overrides.extend_from_slice(flags);
         token::adopt(home, text, &overrides);
         let mut config = Self::parse_with(&home.config(), text, &overrides)?;
-        config.chain.deployment = home.path().join(&config.chain.deployment);
+        config.chain.resolve(home.path());
         config.wallet.resolve(home.path());
         config.api.resolve(home.path());
         config.confidential.resolve(home.path());

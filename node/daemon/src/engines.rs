@@ -84,7 +84,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
         let chain = chain.clone();
         move || chain.now()
     }));
-    let peers = config.p2p.settings(home, chain.domain(), Arc::clone(&shared))?;
+    let peers = config.p2p.settings(home, chain.domain(), Arc::clone(&shared) as _)?;
     let (p2p, inbound) = join(peers).await?;
     let core =
         Core::new(Ports { chain, p2p, store, ssh, restic }, shared, (wallet, config.wallet.maker), counters);
@@ -173,6 +173,7 @@ fn assemble(
         rented,
         provider,
         services,
+        embedded: None,
         home,
         config,
         stop,

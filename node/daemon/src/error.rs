@@ -26,6 +26,10 @@ pub enum NodeError {
     #[error(transparent)]
     Chain(#[from] ChainError),
     #[error(transparent)]
+    Embedded(#[from] sublet_embedded::Error),
+    #[error("cannot serve the market's chain at {at}: {source}; {remedy}")]
+    ServeChain { at: String, source: std::io::Error, remedy: &'static str },
+    #[error(transparent)]
     P2p(#[from] P2pError),
     #[error(transparent)]
     P2pTask(#[from] p2p::HandleError),

@@ -18,9 +18,13 @@ const MARKET_DIGITS: usize = 16;
 /// What keeps the node's key or the deployment file from being read.
 pub fn owner(home: &Home, config: &Config) -> Result<Owner, NodeError> {
     let market = Deployment::read(&config.chain.deployment)?.domain().separator();
+    Ok(Owner { market, node: node(home)? })
+}
+
+/// The key of the home's node.
+pub fn node(home: &Home) -> Result<alloy_primitives::B256, NodeError> {
     // Homes have ed25519 keys only, which their peer ids contain.
-    let node = node_key(&home.node_identity()?.public().to_peer_id()).unwrap_or_default();
-    Ok(Owner { market, node })
+    Ok(node_key(&home.node_identity()?.public().to_peer_id()).unwrap_or_default())
 }
 
 /// Refuses a second process with one identity on this host, which a copied home would be: both would serve the same

@@ -42,6 +42,7 @@ mod notices;
 pub mod notify;
 pub mod precautions;
 pub mod price_feed;
+mod private_market;
 pub mod spot_host;
 mod state;
 pub mod switch;

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use sublet_adapter::{Owner, backend::Backend};
 use sublet_aws_settings::Sdk;
 use sublet_backup::SystemRestic;
-use sublet_base::home::Home;
+use sublet_base::{home::Home, os};
 use sublet_core::guest::Russh;
 use sublet_keys::WalletSigner;
 use sublet_p2p as p2p;
@@ -23,7 +23,9 @@ use crate::{
     listeners::Listeners,
     metrics::Metrics,
     notify::{self, Channels},
-    precautions, spot_host,
+    precautions,
+    private_market::PrivateMarket,
+    spot_host,
     state::ApiState,
     waiting::Dark,
 };
@@ -79,22 +81,20 @@ pub async fn run(
     let store = open_store(home).await?;
     let listeners = Listeners::bind(&config, home).await?;
     let ingress = ingress::open(config.provider.as_ref(), home).await?;
-    let owner = identity::owner(home, &config)?;
-    let _only_one = identity::claim(owner)?;
-    home.check_ssh_pair()?;
-    integrity::check_node_key(&store, owner.node)?;
+    let (owner, _only_one) = take_identity(home, &config, &store)?;
     // Before the chain: what a node before this one has left running is looked after while the chain does not answer.
     let adapter = make_adapter(&config, owner, &store, sdk).await?;
-    let workers = backend::open_for_workers(&config, owner, sdk)?;
-    if let Some(workers) = &workers {
-        workers.check().await?;
-    }
+    let workers = make_workers(&config, owner, sdk).await?;
     let metrics = Arc::new(Metrics::new()?);
     let dark = Dark { home, config: &config, wallet: &wallet, store: &store, adapter: adapter.as_ref() };
-    let Some(chain) = dark.reach_chain(&listeners, &metrics, &stop).await? else {
+    let mut private = Box::pin(PrivateMarket::start(home, &config, &metrics, &inner)).await?;
+    let reached = Box::pin(dark.reach_chain(&listeners, &metrics, &stop));
+    let Some(chain) = PrivateMarket::during(private.as_mut(), reached, &stop).await? else {
         let _ = std::fs::remove_file(home.api_address());
         return Ok(());
     };
+    let embedded = private.as_ref().map(PrivateMarket::chain);
+    let own_tasks = private.as_mut().map(PrivateMarket::take_tasks);
     let parts = Parts {
         wallet,
         chain,
@@ -108,10 +108,13 @@ pub async fn run(
         alarms: Some(Arc::new(CloudWatch { config: config.cloudwatch.clone().unwrap_or_default(), sdk })),
         counters: metrics.counters(),
     };
-    let join = |peers| join_network(home, peers, inner.clone());
+    let join = |peers| join_network(home, peers, private, inner.clone());
     let (state, mut tasks) = engines::start(home, &config, parts, join, &inner).await?;
     // A stop through the API is no failure.
-    let state = ApiState { stop: stop.clone(), ..state };
+    let state = ApiState { stop: stop.clone(), embedded, ..state };
+    if let Some(own_tasks) = own_tasks {
+        tasks.spawn(supervise(own_tasks, inner.clone()));
+    }
     let core = &state.core;
     if let Some((ingress, routes)) = ingress.zip(state.services.routes.clone()) {
         tasks.spawn(ingress.serve(routes, inner.clone()));
@@ -128,25 +131,42 @@ pub async fn run(
     let api = listeners.serve(state, &metrics, &mut tasks, &inner)?;
     started(&Started { address, listen: network.reached_at(), api });
 
-    supervise(tasks, &inner).await;
+    supervise(tasks, inner).await;
     // The next command must see at once that no node is running.
     let _ = std::fs::remove_file(home.api_address());
     if stop.is_cancelled() { Ok(()) } else { Err(NodeError::Failed) }
+}
+
+/// Who the node is, and what keeps a second process from being the same.
+fn take_identity(home: &Home, config: &Config, store: &Store) -> Result<(Owner, os::Claim), NodeError> {
+    if config.chain.is_embedded() {
+        // Before the deployment file, which joining brings.
+        sublet_embedded::Files::of(home).roster()?;
+    }
+    let owner = identity::owner(home, config)?;
+    let only_one = identity::claim(owner)?;
+    home.check_ssh_pair()?;
+    integrity::check_node_key(store, owner.node)?;
+    Ok((owner, only_one))
 }
 
 /// Contexts are admitted at once: while the engines start, their clients would otherwise be told that their keys are unknown.
 async fn join_network(
     home: &Home,
     peers: p2p::P2pConfig,
+    private: Option<PrivateMarket>,
     stop: CancellationToken,
 ) -> Result<(p2p::P2p, mpsc::Receiver<p2p::Inbound>), p2p::P2pError> {
-    let (network, inbound) = p2p::spawn(peers, stop).await?;
+    let (network, inbound) = match private {
+        Some(private) => private.share(peers.orders).await,
+        None => p2p::spawn(peers, stop).await?,
+    };
     crate::http::admit_contexts(home, &network);
     Ok((network, inbound))
 }
 
 /// Waits for `stop` or for the first task to end, then stops all of them.
-async fn supervise(mut tasks: JoinSet<()>, stop: &CancellationToken) {
+async fn supervise(mut tasks: JoinSet<()>, stop: CancellationToken) {
     tokio::select! {
         biased;
         () = stop.cancelled() => {}
@@ -175,4 +195,14 @@ async fn make_adapter(
     adapter.check().await?;
     state_dir.map(integrity::mark_machines).transpose()?;
     Ok(Some(adapter))
+}
+
+async fn make_workers(
+    config: &Config,
+    owner: Owner,
+    sdk: &dyn Sdk,
+) -> Result<Option<Arc<dyn Backend>>, NodeError> {
+    let Some(workers) = backend::open_for_workers(config, owner, sdk)? else { return Ok(None) };
+    workers.check().await?;
+    Ok(Some(workers))
 }

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use sublet_base::home::Home;
 use sublet_buyer::Buyer;
 use sublet_core::Core;
+use sublet_embedded::Embedded;
 use sublet_engine::Services;
 use sublet_provider::Provider;
 use sublet_workloads::{
@@ -34,6 +35,8 @@ pub struct ApiState {
     pub provider: Option<Arc<Provider>>,
     /// The other services.
     pub services: Arc<Services>,
+    /// The chain and the members, in a private market.
+    pub embedded: Option<Arc<Embedded>>,
     /// Where the node's files are.
     pub home: Home,
     /// The configuration that the node was started with.

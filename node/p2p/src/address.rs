@@ -94,7 +94,8 @@ pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
 }
 
 /// From how far an address, or its relay, can be reached. A name counts as public.
-pub(super) fn reach(address: &Multiaddr) -> Reach {
+#[must_use]
+pub fn reach(address: &Multiaddr) -> Reach {
     ip(address).map_or(Reach::Everywhere, Reach::of)
 }
 

@@ -28,12 +28,12 @@ use super::{
     control::{Admitted, Clients},
     credentials::CredentialCodec,
     inspect::{Inspected, Refusals, Vetting},
-    names::{ATTESTATIONS, CONTROL, CREDENTIALS, Names, SYNC, TRADE, Topics},
+    names::{ATTESTATIONS, CHAIN, CONTROL, CREDENTIALS, MIGRATE, Names, SYNC, TRADE, TUNNEL, Topics},
     peer_records,
     reach::Reach,
     sync::{self, SyncCodec},
     trade::TradeCodec,
-    tunnel::{self, Purpose},
+    tunnel,
     validation::CHECK_LIMIT,
 };
 use crate::inspect::Gossip;
@@ -118,6 +118,8 @@ pub(super) struct Behaviour {
     pub(super) tunnel: tunnel::Behaviour,
     pub(super) migration: tunnel::Behaviour,
     pub(super) control: tunnel::Behaviour,
+    /// Only in a private market.
+    pub(super) chain: Toggle<tunnel::Behaviour>,
     pub(super) reach: Reach,
 }
 
@@ -127,7 +129,7 @@ impl Behaviour {
         names: &Names,
         codec: TradeCodec,
         inbound: &mpsc::Sender<Inbound>,
-        admitted: &Arc<Admitted>,
+        (admitted, members): (&Arc<Admitted>, Option<&Arc<Admitted>>),
         relay_client: relay::client::Behaviour,
         registry: &mut Registry,
     ) -> Result<Self, P2pError> {
@@ -149,7 +151,7 @@ impl Behaviour {
         let limits = connection_limits::Behaviour::new(connection_limits(config.max_connections));
         Ok(Self {
             banned: allow_block_list::Behaviour::default(),
-            limits: Inspected::with(limits, Clients::new(Arc::clone(&admitted))),
+            limits: Inspected::with(limits, Clients::new(Arc::clone(&admitted)).among(members.cloned())),
             gossip: Inspected::new(gossip(&names.topics, config, registry)?),
             identify: Inspected::new(identify::Behaviour::new(identify)),
             ping: ping::Behaviour::new(ping()),
@@ -159,9 +161,10 @@ impl Behaviour {
             sync: requests(SyncCodec::default(), SYNC, sync),
             credentials: requests(CredentialCodec::default(), CREDENTIALS, trade.clone()),
             attestations: requests(AttestationCodec::default(), ATTESTATIONS, trade),
-            tunnel: tunnel::Behaviour::for_engine(Purpose::Tunnel, inbound.clone()),
-            migration: tunnel::Behaviour::for_engine(Purpose::Migration, inbound.clone()),
+            tunnel: tunnel::Behaviour::for_engine(TUNNEL, Inbound::Tunnel, inbound.clone()),
+            migration: tunnel::Behaviour::for_engine(MIGRATE, Inbound::Migration, inbound.clone()),
             control: tunnel::Behaviour::new(CONTROL, move |stream| admitted.offer(stream)),
+            chain: members.cloned().map(|it| tunnel::Behaviour::new(CHAIN, move |stream| it.offer(stream))).into(),
             reach: Reach::new(public.to_peer_id(), &config.routers, relay_client, address::are_local(&config.listen)),
         })
         .inspect(

@@ -35,6 +35,7 @@ pub struct P2p {
     shown: Shown,
     said: Arc<Said>,
     admitted: Arc<Admitted>,
+    members: Arc<Admitted>,
 }
 
 impl P2p {
@@ -52,12 +53,22 @@ impl P2p {
         let node = node_key(&own).ok_or(P2pError::KeyType)?;
         let seal = HostSeal::new(&config.keypair).map_err(transport::no_noise)?;
         let shards = Arc::new(config.followed());
-        Ok(Self { own, node, seal, network, shards, shown, said, admitted: Arc::default() })
+        Ok(Self {
+            own,
+            node,
+            seal,
+            network,
+            shards,
+            shown,
+            said,
+            admitted: Arc::default(),
+            members: Arc::default(),
+        })
     }
 
-    /// The same handle, sharing the admitted clients with the network's connections.
-    pub(crate) fn with_admitted(self, admitted: Arc<Admitted>) -> Self {
-        Self { admitted, ..self }
+    /// The same handle, sharing the admitted clients and members with the network's connections.
+    pub(crate) fn with_admitted(self, admitted: Arc<Admitted>, members: Arc<Admitted>) -> Self {
+        Self { admitted, members, ..self }
     }
 
     /// This node's ed25519 key, as orders carry it.
@@ -191,6 +202,33 @@ impl P2p {
     #[must_use]
     pub fn control_streams(&self) -> ControlStreams {
         ControlStreams::new(Arc::clone(&self.admitted), Arc::clone(&self.network))
+    }
+
+    /// In a private market, only peers with these keys are connected from now on. The others are dropped after a second.
+    pub fn admit_members(&self, keys: BTreeSet<B256>) {
+        self.members.replace(keys);
+    }
+
+    /// The streams that members open about the chain of a private market.
+    #[must_use]
+    pub fn chain_streams(&self) -> ControlStreams {
+        ControlStreams::new(Arc::clone(&self.members), Arc::clone(&self.network))
+    }
+
+    /// Opens such a stream. The member is found as for a [`request`](Self::request).
+    ///
+    /// # Errors
+    /// As [`request`](Self::request).
+    pub async fn open_chain(&self, node: B256) -> Result<TunnelStream, RequestError> {
+        let node = self.other(node)?;
+        match self.network.open(Purpose::Chain, node).await {
+            Err(RequestError::Unreachable(_)) => {
+                // Only requests search for a peer, and this is the cheapest.
+                self.network.credential(node, B256::ZERO).await?;
+                self.network.open(Purpose::Chain, node).await
+            }
+            opened => opened,
+        }
     }
 
     /// How a client finds this node now: at most 16 of its addresses, and 3 peers that know it.

@@ -93,6 +93,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use alloy_primitives::B256;
 use libp2p::{Multiaddr, SwarmBuilder, identity::Keypair, metrics::Registry};
 use parking_lot::Mutex;
 use sublet_market::{Domain, Shard};
@@ -116,7 +117,7 @@ use self::{
     validation::{OrderChecker, Pool, Workers},
 };
 
-pub use address::MAX_ADDRESSES;
+pub use address::{MAX_ADDRESSES, reach as reach_of};
 pub use attestations::{Said, Vote};
 pub use behaviour::{GOSSIP_HISTORY, REPUBLISH_AFTER, VERDICT_LIMIT};
 pub use control::ControlStreams;
@@ -198,6 +199,8 @@ pub struct P2pConfig {
     pub routers: RouterSettings,
     /// How many [`Inbound`] items wait for the engine before new ones are dropped.
     pub inbound_capacity: usize,
+    /// In a private market, the keys of the only peers that are connected to, until [`P2p::admit_members`] names others.
+    pub members: Option<BTreeSet<B256>>,
 }
 
 impl P2pConfig {
@@ -226,6 +229,7 @@ impl P2pConfig {
             stored_peers: 256,
             routers: RouterSettings::default(),
             inbound_capacity: 1024,
+            members: None,
         }
     }
 
@@ -254,7 +258,10 @@ pub async fn spawn(
     let (relayed, contacted) = (Allowance::new(config.routers.limits.bytes_per_second), Arc::default());
     let (transport, relay_client) = transport::all(&config.keypair, &relayed, &contacted)?;
     let admitted = Arc::<Admitted>::default();
-    let behaviour = Behaviour::new(&config, &names, codec, &inbound, &admitted, relay_client, &mut registry)?;
+    let members = Arc::<Admitted>::default();
+    members.replace(config.members.clone().unwrap_or_default());
+    let keys = (&admitted, config.members.is_some().then_some(&members));
+    let behaviour = Behaviour::new(&config, &names, codec, &inbound, keys, relay_client, &mut registry)?;
     let (commands, queue) = mpsc::channel(COMMAND_QUEUE_LEN);
     let (peers, peer_events) = mpsc::channel(PEER_QUEUE_LEN);
     let (shown, said) = (Shown::default(), Arc::<Said>::default());
@@ -298,7 +305,7 @@ pub async fn spawn(
     let outdated = Driver::new(client, peer_events, config.sync_interval).spawn(stop);
     let swarm =
         SwarmClient { commands, outdated, topics, validator, request_limit: config.request_limit, registry };
-    Ok((P2p::over(Arc::new(swarm), &config, shown, said)?.with_admitted(admitted), receiver))
+    Ok((P2p::over(Arc::new(swarm), &config, shown, said)?.with_admitted(admitted, members), receiver))
 }
 
 /// What answers peers who compare their books with ours.

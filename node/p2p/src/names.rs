@@ -22,6 +22,9 @@ pub(super) const MIGRATE: StreamProtocol = StreamProtocol::new("/sublet/migrate/
 /// Streams from a client to a node's local API.
 pub(super) const CONTROL: StreamProtocol = StreamProtocol::new("/sublet/control/1");
 
+/// Streams between the members of a private market, about its chain.
+pub(super) const CHAIN: StreamProtocol = StreamProtocol::new("/sublet/chain/1");
+
 /// Credentials by their hashes.
 pub(super) const CREDENTIALS: StreamProtocol = StreamProtocol::new("/sublet/credentials/1");
 

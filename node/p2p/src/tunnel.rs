@@ -33,9 +33,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
 
 use super::{
-    Inbound, InboundTunnel, RequestError,
-    names::{MIGRATE, TUNNEL},
-    node_key,
+    Inbound, InboundTunnel, RequestError, node_key,
     turns::{Turn, Turns},
 };
 use crate::tunnel_stream::TunnelStream;
@@ -58,22 +56,8 @@ pub enum Purpose {
     Tunnel,
     /// A machine moves over them.
     Migration,
-}
-
-impl Purpose {
-    fn protocol(self) -> StreamProtocol {
-        match self {
-            Self::Tunnel => TUNNEL,
-            Self::Migration => MIGRATE,
-        }
-    }
-
-    fn inbound(self, stream: InboundTunnel) -> Inbound {
-        match self {
-            Self::Tunnel => Inbound::Tunnel(Box::new(stream)),
-            Self::Migration => Inbound::Migration(Box::new(stream)),
-        }
-    }
+    /// They carry the blocks and transactions of a private market.
+    Chain,
 }
 
 /// Knows the connections and hands each stream to one of them.
@@ -106,11 +90,15 @@ impl Behaviour {
     }
 
     /// What peers open goes into the engine's queue.
-    pub(super) fn for_engine(purpose: Purpose, inbound: mpsc::Sender<Inbound>) -> Self {
-        Self::new(purpose.protocol(), move |tunnel: InboundTunnel| {
+    pub(super) fn for_engine(
+        protocol: StreamProtocol,
+        kind: fn(Box<InboundTunnel>) -> Inbound,
+        inbound: mpsc::Sender<Inbound>,
+    ) -> Self {
+        Self::new(protocol, move |tunnel: InboundTunnel| {
             let node = tunnel.node;
             // A stream that finds no room is reset: the other side tries again.
-            if inbound.try_send(purpose.inbound(tunnel)).is_err() {
+            if inbound.try_send(kind(Box::new(tunnel))).is_err() {
                 tracing::debug!(%node, "the engine's queue is full; a stream to a machine is reset");
             }
         })

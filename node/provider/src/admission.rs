@@ -389,12 +389,13 @@ impl Admission {
             sold.total().ok_or_else(|| decline(DeclineCode::Malformed, "units × resources is too large"))?;
         let need = if offer.unit == sublet_market::storage::UNIT { Resources::default() } else { need };
         let capacity = self.adapter.capacity().await.map_err(|e| busy(&e))?;
-        let free = self.capacity.left(capacity, commitments);
         let series = request.offer.signed.order.series;
         let (free, left) = if request.is_reserved() {
-            (free, offer.units)
+            (self.capacity.left(capacity, commitments), offer.units)
         } else {
             let owed = self.set_aside.owed().await.map_err(|e| busy(&e))?;
+            self.capacity.share(&owed, &need).map_err(|e| busy(&e))?;
+            let free = self.capacity.left(capacity, commitments);
             let longest = offer.max_duration.saturating_add(offer.activate_within);
             (
                 self.set_aside.unreserved(free, commitments, &owed, longest),

@@ -1,27 +1,33 @@
 //! Accounts for the host's capacity.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, path::Path, sync::Arc};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_adapter::{Instance, backend::Backend};
 use sublet_core::{Core, EngineError, error::ProviderError};
-use sublet_market::{OfferTerms, Resources, storage};
+use sublet_market::{
+    OfferTerms, Resources,
+    reserved::{Owed, peak},
+    storage,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     commitments::{self, Commitments},
     drain::is_draining,
+    neighbours::Neighbours,
     trial_boot::{TrialBoots, is_trial},
 };
 
-/// What the backend has, and what promises, trial boots and unexplained machines take of it.
+/// What the backend has, and what promises, trial boots, unexplained machines and other nodes take of it.
 pub struct Capacity {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
     trial_boots: Option<TrialBoots>,
     /// What machines take that no promise explains.
     unexplained: Mutex<Resources>,
+    neighbours: Option<Neighbours>,
 }
 
 impl Capacity {
@@ -29,12 +35,14 @@ impl Capacity {
         core: &Arc<Core>,
         adapter: &Arc<dyn Backend>,
         trial_boots: Option<TrialBoots>,
+        shared: Option<&Path>,
     ) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
             adapter: Arc::clone(adapter),
             trial_boots,
             unexplained: Mutex::default(),
+            neighbours: shared.map(|folder| Neighbours::new(folder, core.p2p.node())),
         })
     }
 
@@ -53,8 +61,32 @@ impl Capacity {
         Ok(())
     }
 
-    /// What machines take that no promise explains.
+    /// What machines take that no promise explains, with those of other nodes on this host.
     pub(super) fn unexplained(&self) -> Resources {
+        let own = self.own_unexplained();
+        self.neighbours
+            .as_ref()
+            .map_or(own, |others| own.checked_add(&others.taken()).unwrap_or(others.taken()))
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        self.neighbours.is_some()
+    }
+
+    /// Tells the other nodes of this host what this one holds and has `owed`, with `more`, and learns what they hold. The caller
+    /// has the ledger's turn until `more` is stored.
+    pub(super) fn share(&self, owed: &[Owed], more: &Resources) -> Result<(), EngineError> {
+        let Some(neighbours) = &self.neighbours else { return Ok(()) };
+        let commitments = Commitments::read(&self.core.store)?;
+        let sum = || {
+            let in_use = commitments.reserved()?;
+            let unused = peak(owed, self.core.now(), u64::MAX)?.at_least(&in_use).checked_sub(&in_use)?;
+            commitments.held()?.checked_add(&unused)?.checked_add(&self.own_unexplained())?.checked_add(more)
+        };
+        Ok(neighbours.exchange(sum().unwrap_or(Resources { vcpus: u32::MAX, ..*more }))?)
+    }
+
+    fn own_unexplained(&self) -> Resources {
         let found = *self.unexplained.lock();
         self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
     }

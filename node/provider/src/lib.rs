@@ -25,6 +25,7 @@ mod isolation;
 mod live_offer;
 mod losses;
 pub mod machines;
+mod neighbours;
 mod obstacles;
 pub mod offers;
 mod offline_guard;
@@ -177,6 +178,8 @@ pub struct ProviderSettings {
     pub history: HistorySettings,
     /// How much of what is not leased unsettled accepts may hold for buyers that nothing speaks for, in percent.
     pub unknown_buyers_percent: u8,
+    /// The folder in which the nodes that sell this host say what they have promised of it.
+    pub shared_capacity: Option<std::path::PathBuf>,
     /// Whether this node settles by itself what it accepts of such buyers.
     pub settle_for_unknown: bool,
     /// Whether units prove what they have to validators, and to those who could pay for one.
@@ -216,7 +219,7 @@ impl Provider {
         let trial_boot = config.trial_boot.clone().filter(|_| !core.chain.deployment().is_market_v1());
         let trial_boots = trial_boot.map(|settings| TrialBoots::new(&core, &adapter, &hooks, settings));
         let disks = Arc::new(Disks::new(adapter.clone(), core.store.clone(), config.keep_disk_for));
-        let capacity = Capacity::new(&core, &adapter, trial_boots);
+        let capacity = Capacity::new(&core, &adapter, trial_boots, config.shared_capacity.as_deref());
         let set_aside = SetAside::new(&core, &adapter, &capacity, config.floor);
         let offers = Offers::new(&core, &adapter, &config, &hooks, &capacity, &set_aside, &disks);
         let demand = Demand::new(&core, &config, &capacity, &offers);
@@ -303,7 +306,10 @@ impl Provider {
     }
 
     async fn announce(&self) -> Result<(), EngineError> {
-        let announced = self.offers.announce().await;
+        let announced = match self.set_aside.share_host().await {
+            Ok(()) => self.offers.announce().await,
+            Err(error) => Err(error),
+        };
         self.obstacles.note_announced(announced.as_ref().err());
         announced
     }

@@ -166,6 +166,15 @@ impl SetAside {
         Ok(open.map(|one| owed_by(&one.series.terms, one.units_owed)).chain(sent).collect())
     }
 
+    /// Corrects what the other nodes of this host know of this one's promises, and reads theirs.
+    pub(super) async fn share_host(&self) -> Result<(), EngineError> {
+        if !self.capacity.is_shared() {
+            return Ok(());
+        }
+        let _turn = self.core.ledger.lock().await;
+        self.capacity.share(&self.owed().await?, &Resources::default())
+    }
+
     /// What is left of `free` beside reservations, for a lease that is accepted now and may run for `longest` seconds.
     pub(super) fn unreserved(
         &self,
@@ -189,6 +198,7 @@ impl SetAside {
         let capacity = self.adapter.capacity().await?;
         let _turn = self.core.ledger.lock().await;
         let mut taken = self.owed().await?;
+        self.capacity.share(&taken, &owed_by(terms, terms.units).resources)?;
         taken.extend(Commitments::read(&self.core.store)?.on_demand());
         let left = peak(&taken, terms.start, terms.end())
             .and_then(|taken| capacity.checked_sub(&taken.checked_add(&self.capacity.unexplained())?));

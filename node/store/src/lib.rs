@@ -43,6 +43,7 @@ mod records;
 mod snapshot;
 mod speed;
 mod sublets;
+mod tables;
 mod uptime;
 mod usage;
 mod verified;
@@ -87,6 +88,7 @@ pub use self::reclaims::Reclaimable;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
 pub use self::speed::SpeedCheck;
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
+pub use self::tables::Tables;
 pub use self::uptime::{UptimeHistory, WeightedTime};
 pub use self::usage::{UsageAnchor, UsageLog, UsageTables};
 pub use self::volumes::{

@@ -248,6 +248,7 @@ impl Network for Peer {
         let inbound = match purpose {
             Purpose::Tunnel => Inbound::Tunnel(tunnel),
             Purpose::Migration => Inbound::Migration(tunnel),
+            Purpose::Chain => return Err(RequestError::Unsupported),
         };
         peer.inbound.try_send(inbound).map_err(|_| RequestError::ConnectionLost)?;
         let (here, there) = (self.host.clone(), peer.host.clone());

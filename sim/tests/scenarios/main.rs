@@ -38,6 +38,7 @@ mod reservations;
 mod resting;
 mod sales;
 mod scaling;
+mod shared_host;
 mod shared_nets;
 mod speed;
 mod storage;

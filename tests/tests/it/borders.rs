@@ -17,7 +17,7 @@ const FLOORS: [&[&str]; 19] = [
     &["sublet-cloud-aws"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus", "sublet-signer-kms"],
     &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup"],
-    &["sublet-runtime"],
+    &["sublet-runtime", "sublet-embedded"],
     &["sublet-core"],
     &["sublet-buyer", "sublet-provider"],
     &["sublet-fleet"],

@@ -50,6 +50,7 @@ mod parcels;
 mod payments;
 mod ports;
 mod pricing;
+mod private;
 mod released_data;
 mod remote;
 mod restart;

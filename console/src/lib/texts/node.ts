@@ -1,4 +1,4 @@
-// Texts of the node's identity and network.
+// Texts of the node's identity and network, and of a private market's members.
 
 export const node = {
   identity: {
@@ -20,6 +20,32 @@ export const node = {
     keep: 'Import',
     grants: 'Machines shared with you',
     noGrants: 'Nobody has granted you access to a machine.',
+  },
+  members: {
+    hint: (market: string): string => `Who shares computers in the private market ${market}.`,
+    connected: (count: number): string => `${count} connected now`,
+    supply: 'Left to hand out',
+    supplyHint: 'The founder’s tokens',
+    balance: 'Use and contribution',
+    balanceHint: 'A running lease counts up to its provider’s last claim.',
+    name: 'Name',
+    monthly: 'Monthly credit',
+    used: 'Used',
+    provided: 'Provided',
+    host: 'host',
+    state: { connected: 'connected', away: 'away', removed: 'removed' },
+    credit: 'Credit',
+    creditTitle: (name: string): string => `Give ${name} a credit`,
+    amount: 'Amount',
+    eachMonth: 'Each month, in place of the earlier monthly credit',
+    give: 'Give',
+    remove: 'Remove',
+    removeTitle: (name: string): string => `Remove ${name}?`,
+    removeHint: 'The other nodes drop its node at once. It keeps its tokens.',
+    openLeases: (count: number): string => `It has ${count} open ${count === 1 ? 'lease' : 'leases'}, whose buyers would go on paying and not reach the machines.`,
+    invitations: 'Invitations',
+    invitationsHint: 'The founder makes one on the market’s host. Its code admits one node.',
+    withdraw: 'Withdraw',
   },
   network: {
     hint: 'This node’s peers and its view of the chain.',

@@ -31,6 +31,7 @@ export const shell = {
     bills: 'Bills',
     usage: 'Usage records',
     provider: 'Provider',
+    members: 'Members',
     identity: 'Identity',
     network: 'Network',
   },

@@ -75,16 +75,10 @@ impl Code {
             Zeroizing::new([self.node.as_slice(), self.market.as_slice(), self.seed.as_slice()].concat());
         write_list(&mut bytes, &self.addresses);
         write_list(&mut bytes, &self.peers);
-        let digest = keccak256(bytes.as_slice());
-        bytes.extend_from_slice(&digest[..CHECKSUM_BYTES]);
-        format!("{PREFIX}{VERSION}_{}", bs58::encode(bytes.as_slice()).into_string())
+        wrap(PREFIX, bytes)
     }
 
-    fn read(bytes: &[u8]) -> Option<Self> {
-        let (body, checksum) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
-        if !keccak256(body).as_slice().starts_with(checksum) {
-            return None;
-        }
+    fn read(body: &[u8]) -> Option<Self> {
         let (node, rest) = body.split_first_chunk::<32>()?;
         let (market, rest) = rest.split_first_chunk::<32>()?;
         let (seed, rest) = rest.split_first_chunk::<32>()?;
@@ -104,20 +98,37 @@ impl FromStr for Code {
 
     /// Ignores whitespace, line breaks, quotes, and the sentence that `context invite` prints before the code.
     fn from_str(text: &str) -> Result<Self, CodeError> {
-        let text: String = text.chars().filter(|c| !c.is_whitespace() && !WRAPPING.contains(c)).collect();
-        let mut starts = text.match_indices(PREFIX).filter_map(|(at, _)| {
-            let (version, digits) = text.get(at + PREFIX.len()..)?.split_once('_')?;
-            Some((version.parse::<u32>().ok()?, digits))
-        });
-        let (version, digits) = starts.next().ok_or(CodeError::NoCode)?;
-        if version != VERSION {
-            return Err(CodeError::Version(version));
+        Self::read(&unwrap(PREFIX, text)?).ok_or(CodeError::Damaged)
+    }
+}
+
+/// The text of a kind of code that has these bytes.
+pub(crate) fn wrap(prefix: &str, mut bytes: Zeroizing<Vec<u8>>) -> String {
+    let digest = keccak256(bytes.as_slice());
+    bytes.extend_from_slice(&digest[..CHECKSUM_BYTES]);
+    format!("{prefix}{VERSION}_{}", bs58::encode(bytes.as_slice()).into_string())
+}
+
+/// The bytes of such a code in a pasted text.
+pub(crate) fn unwrap(prefix: &str, text: &str) -> Result<Zeroizing<Vec<u8>>, CodeError> {
+    let text: String = text.chars().filter(|c| !c.is_whitespace() && !WRAPPING.contains(c)).collect();
+    let mut starts = text.match_indices(prefix).filter_map(|(at, _)| {
+        let (version, digits) = text.get(at + prefix.len()..)?.split_once('_')?;
+        Some((version.parse::<u32>().ok()?, digits))
+    });
+    let (version, digits) = starts.next().ok_or(CodeError::NoCode)?;
+    if version != VERSION {
+        return Err(CodeError::Version(version));
+    }
+    if digits.len() > MAX_CHARS {
+        return Err(CodeError::Damaged);
+    }
+    let bytes = Zeroizing::new(bs58::decode(digits).into_vec().map_err(|_| CodeError::Damaged)?);
+    match bytes.split_last_chunk::<CHECKSUM_BYTES>() {
+        Some((body, checksum)) if keccak256(body).as_slice().starts_with(checksum) => {
+            Ok(body.to_vec().into())
         }
-        if digits.len() > MAX_CHARS {
-            return Err(CodeError::Damaged);
-        }
-        let bytes = Zeroizing::new(bs58::decode(digits).into_vec().map_err(|_| CodeError::Damaged)?);
-        Self::read(&bytes).ok_or(CodeError::Damaged)
+        _ => Err(CodeError::Damaged),
     }
 }
 
@@ -127,7 +138,7 @@ impl fmt::Debug for Code {
     }
 }
 
-fn write_list(bytes: &mut Vec<u8>, addresses: &[Vec<u8>]) {
+pub(crate) fn write_list(bytes: &mut Vec<u8>, addresses: &[Vec<u8>]) {
     let count_at = bytes.len();
     bytes.push(0);
     let short = addresses.iter().filter_map(|address| Some((u8::try_from(address.len()).ok()?, address)));
@@ -139,7 +150,7 @@ fn write_list(bytes: &mut Vec<u8>, addresses: &[Vec<u8>]) {
 }
 
 /// A list, and what follows it.
-fn read_list(bytes: &[u8]) -> Option<(Vec<Vec<u8>>, &[u8])> {
+pub(crate) fn read_list(bytes: &[u8]) -> Option<(Vec<Vec<u8>>, &[u8])> {
     let (count, mut rest) = bytes.split_first()?;
     let mut addresses = Vec::new();
     for _ in 0..*count {

@@ -73,13 +73,15 @@ impl<'a> Quoter<'a> {
         if request.policy != request.policy.provider_criteria() {
             return Err(EngineError::input(UnknownOption));
         }
+        let asks_for_bonds = self.buyer.candidates.bonds;
+        request.min_bond = request.min_bond.or((!asks_for_bonds).then_some(0));
         let offers = self.listings(&request)?;
         if request.higher_uptime {
             request.traits = fit::with_offered_uptime(&request, &offers).map_err(EngineError::input)?;
         }
         let mut quote = price::quote(&request, &offers, peers).map_err(EngineError::input)?;
         // A deployment stores no bond, and chooses one at each bid.
-        if is_deployed(request.kind) && quote.refusal.is_none() {
+        if asks_for_bonds && is_deployed(request.kind) && quote.refusal.is_none() {
             let terms = TradeTerms { min_bond: None, ..quote.terms.clone() };
             request.min_bond =
                 Some(self.bond_on_offer(&terms, &request.policy)?.unwrap_or(terms.least_bond()));

@@ -11,7 +11,7 @@ use super::provider;
 use crate::{
     context::Context,
     ids,
-    output::{Room, hourly, price_paid, short},
+    output::{Room, hourly, price_paid, who},
     table::{Facts, Table},
     values::{describe, time},
 };
@@ -63,7 +63,7 @@ pub(crate) fn explain(bid: &BidInfo, separator: &str) -> String {
 }
 
 pub(crate) fn decline(no: &DeclineInfo) -> String {
-    format!("{} declined: {} ({})", short(&no.provider), no.detail, no.code)
+    format!("{} declined: {} ({})", who(no.provider), no.detail, no.code)
 }
 
 fn wanted(bid: &BidInfo) -> String {

@@ -184,7 +184,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
         .optional("role", 9, |lease| lower_case(lease.role))
         .optional("with", 10, |lease| match lease.role {
             Role::Buyer => provider::label(lease.provider, room),
-            Role::Provider => room.hex(lease.buyer),
+            Role::Provider => room.account(lease.buyer),
         });
     let mut lines = vec![table.sparse().to_string()];
     // URLs are too long for a column.

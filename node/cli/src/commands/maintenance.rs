@@ -121,7 +121,7 @@ fn describe(room: Room, shown: &HostMaintenance) -> String {
         );
     let table = Table::within(room, &shown.leases)
         .column("lease", |one| room.hex(one.lease))
-        .column("buyer", |one| room.hex(one.buyer))
+        .column("buyer", |one| room.account(one.buyer))
         .optional("paid until", 1, |one| time(one.funded_until))
         .column("answer", answer)
         .or("no lease can last into it");

@@ -33,6 +33,7 @@ pub(crate) mod machine;
 mod maintenance;
 pub(crate) mod market_price;
 pub(crate) mod mcp;
+pub(crate) mod members;
 pub(crate) mod migrate;
 pub(crate) mod money;
 pub(crate) mod net;

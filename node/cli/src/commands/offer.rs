@@ -86,6 +86,8 @@ pub(crate) struct Post {
     #[arg(long, value_parser = notice, value_name = "NOTICE", conflicts_with = "storage", help_heading = "Time")]
     interruptible: Option<u32>,
     /// Bond that you lock for each lease, as time at the lease's rate; at most 1d.
+    ///
+    /// In a private market the default is none.
     #[arg(long, default_value = "10m", value_parser = values::bond)]
     #[arg(value_name = "DURATION", help_heading = "Price and funds")]
     #[arg(default_value_if("storage", ArgPredicate::IsPresent, "1d"))]
@@ -159,7 +161,10 @@ impl Post {
 impl Offer {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            Self::Post(post) => {
+            Self::Post(mut post) => {
+                if !post.explicit.has("bond") && !context.has_bonds() {
+                    post.bond = 0;
+                }
                 if post.storage.is_none() {
                     crate::offline::doctor::before_offer(context).await?;
                 }

@@ -4,7 +4,12 @@ use clap::Subcommand;
 use sublet_api::types::PartnerInfo;
 use sublet_base::history::Outcome;
 
-use crate::{context::Context, output::short, table::Table, values::time};
+use crate::{
+    context::Context,
+    output::{short, who},
+    table::Table,
+    values::time,
+};
 
 /// `sublet peer …`
 #[derive(Debug, Subcommand)]
@@ -24,7 +29,7 @@ impl Peer {
 
 fn list(partners: &[PartnerInfo]) -> String {
     let mut table = Table::of(partners)
-        .column("account", |info| short(&info.partner.account))
+        .column("account", |info| who(info.partner.account))
         .column("node", |info| short(&info.partner.node))
         .column("role", |info| info.partner.role.as_str())
         .column("last seen", |info| time(info.partner.last_seen()));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use clap::Subcommand;
-use sublet_api::{extras::FullDrain, providers::short_name, types::RemainingMachine};
+use sublet_api::{extras::FullDrain, private_market::names, providers::short_name, types::RemainingMachine};
 
 use super::provider_record;
 use crate::{
@@ -106,6 +106,9 @@ impl Provider {
 
 /// A provider in a list: its short name, and its address or the first digits of that.
 pub(super) fn label(provider: Address, room: Room) -> String {
+    if let Some(name) = names::of(provider).filter(|_| !room.is_wide()) {
+        return name;
+    }
     let digits = if room.is_wide() { usize::MAX } else { "0x1234".len() };
     format!("{} {}", short_name(provider), provider.to_string().chars().take(digits).collect::<String>())
 }

@@ -205,7 +205,7 @@ impl Rent {
         let check = quote::check(context, client, &bid).await.inspect_err(|_| warn())?;
         let funds = Funds::plan(context, client, &bid, check.missing.0).await?;
         let params = context.deployment()?.params;
-        note(self.describe(&request, &quote, params.notice, &funds));
+        note(self.describe(&request, &quote, context, params.notice, &funds));
         quote::print_extras(&check);
         let maximum = Cost::of_bid(&bid.terms, Renewal::UpTo(bid.policy.top_up_budget), &params, 0).maximum();
         if maximum > price(bid.terms.max_rate, bid.terms.duration.into()) {
@@ -233,13 +233,23 @@ impl Rent {
     }
 
     /// All that somebody should know before saying yes.
-    fn describe(&self, request: &QuoteRequest, quote: &QuoteInfo, notice: u32, funds: &Funds) -> String {
+    fn describe(
+        &self,
+        request: &QuoteRequest,
+        quote: &QuoteInfo,
+        context: &Context,
+        notice: u32,
+        funds: &Funds,
+    ) -> String {
+        let gas =
+            "\n  transactions cost gas besides, in the chain's native currency, where this wallet sends them";
+        let gas = if context.is_private() { "" } else { gas };
         let promise = promise_of(&quote.traits);
         let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
         let length = format_duration(u64::from(self.duration));
         format!(
             "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
-             costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency, where this wallet sends them{}",
+             costs the time until then and {} of notice, {}{gas}{}",
             describe(&request.unit),
             request.image,
             promise.unwrap_or_default(),

@@ -155,10 +155,19 @@ pub(crate) async fn run(context: &Context, options: Options) -> anyhow::Result<(
 }
 
 /// `None` while the node waits for its chain.
-async fn node_status(client: &ApiClient, needs: &mut Vec<FullCondition>) -> anyhow::Result<Option<Status>> {
+async fn node_status(
+    context: &Context,
+    client: &ApiClient,
+    needs: &mut Vec<FullCondition>,
+) -> anyhow::Result<Option<Status>> {
     match client.status().await {
         Err(ClientError::Refused(no)) if no.code == "chain" => {
-            let remedy = "check chain.rpc_url in node.toml; leases and ssh work meanwhile";
+            let first = if context.is_private() {
+                "ask the market's founder"
+            } else {
+                "check chain.rpc_url in node.toml"
+            };
+            let remedy = format!("{first}; leases and ssh work meanwhile");
             needs.push(problem("chain_down", no.error, remedy).into());
             Ok(None)
         }
@@ -181,7 +190,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let mut needs = Vec::new();
     let client = context.node_if_running().await?;
     let node = match &client {
-        Some(client) => node_status(client, &mut needs).await?,
+        Some(client) => node_status(context, client, &mut needs).await?,
         None => None,
     };
     let leases = match Leases::open(context).await {

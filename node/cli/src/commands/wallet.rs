@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::{extras::FullPoints, types};
+use sublet_api::{extras::FullPoints, private_market::names, types};
 
 use super::money::{self, Move};
 use crate::{
@@ -84,8 +84,8 @@ pub(crate) enum Wallet {
     ///
     /// Does not need a running node.
     Send {
-        /// The recipient's address.
-        #[arg(value_name = "ADDRESS")]
+        /// The recipient's address, or its name in a private market.
+        #[arg(value_parser = values::account, value_name = "ADDRESS")]
         to: Address,
         /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
@@ -179,7 +179,8 @@ impl Wallet {
                 money::withdraw(context, &passphrase, amount, yes).await
             }
             Self::Send { to, amount, yes, passphrase } => {
-                note!("sending {} to {to}; this cannot be undone", types::Amount(amount));
+                let name = names::of(to).map(|name| format!(" ({name})")).unwrap_or_default();
+                note!("sending {} to {to}{name}; this cannot be undone", types::Amount(amount));
                 confirm(yes)?;
                 money::make(context, &passphrase, Move::Send { to, amount }).await
             }

@@ -85,6 +85,11 @@ async fn back_up(context: &Context, args: BackupArgs) -> anyhow::Result<()> {
         .output
         .print(&data, |_| Facts::of("backup", args.file.display()).row("files", files.join(", ")))?;
     note("keep the passphrase in another place than the file: without it nobody can open the backup");
+    if context.is_private() {
+        note(
+            "not in the backup: chain.redb, which a restored node fetches from the members that the market has now",
+        );
+    }
     let outside = outside(context);
     if !outside.is_empty() {
         note!("not in the backup, as it lies outside of the home: {}", outside.join(", "));

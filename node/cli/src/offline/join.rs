@@ -67,8 +67,12 @@ impl MarketArgs {
         if !self.names_one() {
             return Ok(());
         }
+        let chain = Config::load(home)?.chain;
+        if chain.is_embedded() {
+            refuse!("{} is for a private market: choose a new directory with --home", home.path().display());
+        }
         let asked = self.setup().await?.deployment;
-        let own = Deployment::read(&Config::load(home)?.chain.deployment)?;
+        let own = Deployment::read(&chain.deployment)?;
         if asked.as_ref() == Some(&own) {
             return Ok(());
         }
@@ -91,6 +95,11 @@ impl MarketArgs {
             });
         };
         Ok(self.setup_of(network_source::load_to_join(source, self.publisher).await?))
+    }
+
+    /// The same for a private market.
+    pub(crate) fn setup_private(&self) -> Setup {
+        Setup { bootstrap: self.bootstrap.clone(), listen: listen_or_free(&self.listen), ..Setup::private() }
     }
 
     /// The same for a network file that is read already.

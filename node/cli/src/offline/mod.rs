@@ -25,6 +25,7 @@ mod join;
 pub(crate) mod keyfile;
 pub(crate) mod keystore;
 pub(crate) mod machines;
+pub(crate) mod market;
 pub(crate) mod native;
 pub(crate) mod network;
 pub mod network_file;
@@ -50,6 +51,7 @@ pub(crate) mod voucher_code;
 
 pub use sublet_adapter_hypervisor::starts_machine;
 pub(crate) use sublet_adapter_hypervisor::{KEEPER_COMMAND, keep_machine};
+pub(crate) use sublet_embedded::check_name;
 
 #[cfg(target_os = "linux")]
 pub use self::devnet::how_to_play;

@@ -147,14 +147,14 @@ async fn run(
         });
     }
     let output = context.output;
-    node::run(&context.home, config, wallet, context.sdk, stop, |started| {
+    Box::pin(node::run(&context.home, config, wallet, context.sdk, stop, |started| {
         let said = output.print(started, |started| {
             format!("node {} is up; peers reach it at {}", started.address, started.listen.join(", "))
         });
         if let Err(error) = said {
             tracing::warn!(%error, "cannot write to stdout");
         }
-    })
+    }))
     .await?;
     if restarts.is_cancelled() { Err(Exited(restart::EXIT_CODE).into()) } else { Ok(()) }
 }

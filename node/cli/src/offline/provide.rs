@@ -280,7 +280,7 @@ impl Provide {
             started => started,
         };
         let client = trading_client(context, &node?)?;
-        let status = up::hear_offers(&client).await?;
+        let status = up::hear_offers(context, &client).await?;
         if status.peers.is_empty() {
             note!(
                 "warning: the node has no peers yet, so it hears no offers: see `{}`",

@@ -47,13 +47,17 @@ pub fn adopt_token(arguments: &[OsString]) {
 /// From now on, amounts are in the token of this context's market, as far as that is known.
 pub(crate) fn adopt_token_of(home: &Home, name: &str) {
     Token::default().adopt();
+    sublet_api::private_market::names::adopt([]);
     match Contexts::of(home).folder(name) {
         Ok(folder) => {
             if let Ok(deployment) = Deployment::read(&Contexts::deployment_file(&folder)) {
                 deployment.unit().adopt();
             }
         }
-        Err(_) => Config::adopt_token(home),
+        Err(_) => {
+            Config::adopt_token(home);
+            super::market::adopt_names(home);
+        }
     }
 }
 
@@ -97,6 +101,16 @@ impl Context {
             }
         }
         None
+    }
+
+    /// Whether this is the home of a private market's member.
+    pub(crate) fn is_private(&self) -> bool {
+        !self.is_remote() && Config::load(&self.home).is_ok_and(|config| config.chain.is_embedded())
+    }
+
+    /// Whether offers have bonds by default. Only a home's own configuration says otherwise.
+    pub(crate) fn has_bonds(&self) -> bool {
+        self.is_remote() || Config::load(&self.home).map_or(true, |config| config.market.bonds)
     }
 
     /// What the gas of a trade costs now, in wei, if an endpoint tells.

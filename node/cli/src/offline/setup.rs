@@ -7,7 +7,7 @@ use sublet_adapter::AdapterError;
 use sublet_adapter_hypervisor::Network;
 use sublet_base::home::{Home, HomeError, write_atomic};
 use sublet_chain::{ChainError, Deployment, Finality, Preset};
-use sublet_daemon::config::{Config, ConfigError, DEFAULT_LISTEN};
+use sublet_daemon::config::{Config, ConfigError, DEFAULT_LISTEN, EMBEDDED};
 use sublet_keys::NewWallet;
 use sublet_market::Resources;
 
@@ -122,6 +122,11 @@ impl Default for Setup {
 }
 
 impl Setup {
+    /// The defaults for a private market, whose blocks are final at once.
+    pub(super) fn private() -> Self {
+        Self { rpc_url: EMBEDDED.into(), poll: "250ms".into(), confirmations: 0, ..Self::default() }
+    }
+
     /// The defaults for a market, with its chain's preset if there is one.
     #[must_use]
     pub fn of_market(deployment: Option<Deployment>) -> Self {
@@ -169,10 +174,10 @@ fn node_toml(setup: &Setup) -> Result<String, SetupError> {
         "# A Sublet node. Unknown keys are errors; every key and its default is explained in docs/reference/configuration.md.\n\
          \n\
          [chain]\n\
-         # JSON-RPC of the EVM chain that has the contracts.\n\
+         # JSON-RPC of the EVM chain that has the contracts, or \"embedded\" in a private market.\n\
          rpc_url = {}\n\
          {}\
-         # Written by `sublet chain deploy`; ask whoever runs the market for it.\n\
+         # The market's contracts, from whoever runs it.\n\
          deployment = \"deployment.json\"\n\
          # How often to ask for the newest block.\n\
          poll = {}\n\

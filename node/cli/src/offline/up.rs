@@ -7,17 +7,19 @@ use clap::Args;
 use serde_json::json;
 use sublet_api::{
     client::ApiClient,
+    private_market::MarketCode,
     types::{Amount, MoveTokens, Status, Wallet},
 };
 use sublet_base::home::write_atomic;
 use sublet_chain::ChainError;
-use sublet_daemon::config::Config;
+use sublet_daemon::{config::Config, precautions};
 use sublet_keys::NewWallet;
 
 use super::{
     background::{self, NodeArgs},
     faucet,
     join::{MarketArgs, WalletArgs, make_home, passphrase_of},
+    market,
     network_file::NetworkFile,
     setup::Setup,
     voucher_code::VoucherCode,
@@ -32,6 +34,8 @@ use crate::{
 
 /// Where others sell, the first comparison of books takes a second or two; where nobody does, nobody waits for long.
 const HEAR_OFFERS: Duration = Duration::from_secs(10);
+/// In a private market the node has met a peer before it answers.
+const HEAR_MEMBERS: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 
 /// Join a market and be ready to rent: home, node in the background, money in the Market.
@@ -51,6 +55,16 @@ pub(crate) struct Up {
     #[arg(long, env = "SUBLET_VOUCHER", hide_env_values = true, value_name = "CODE")]
     #[arg(conflicts_with_all = ["network", "deployment", "wallet_key", "keystore", "maker"], help_heading = "Price and funds")]
     voucher: Option<String>,
+    /// Join a private market with its founder's invitation.
+    #[arg(
+        long,
+        env = "SUBLET_INVITE",
+        hide_env_values = true,
+        value_name = "CODE",
+        help_heading = "Network"
+    )]
+    #[arg(conflicts_with_all = ["network", "deployment", "rpc_url", "voucher", "maker"])]
+    invite: Option<String>,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -58,7 +72,9 @@ pub(crate) struct Up {
 impl Up {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let code = self.voucher.as_deref().map(VoucherCode::decode).transpose()?;
-        let typed = if context.home.has_node() {
+        let invitation = self.invite.as_deref().map(str::parse::<MarketCode>).transpose()?;
+        let has_home = context.home.has_node();
+        let typed = if has_home {
             self.require_same_market(context, code.as_ref()).await?;
             None
         } else {
@@ -73,8 +89,19 @@ impl Up {
             }
             typed
         };
+        if let Some(invitation) = &invitation {
+            // The code is good once, so it is not spent on a node that cannot start.
+            if background::running(&context.home).is_none() {
+                precautions::refuse_root(self.node.allow_root)?;
+            }
+            Box::pin(market::join(context, invitation, has_home)).await?;
+        }
         note("starting the node…");
-        let node = background::start(context, &self.node, &self.wallet.passphrase, typed).await?;
+        let mut node = background::start(context, &self.node, &self.wallet.passphrase, typed).await?;
+        if context.is_private() {
+            market::until_trading(context).await?;
+            node.waits = None;
+        }
         if let Some(why) = &node.waits {
             anyhow::bail!("{why}. `sublet up` goes on from here once it does");
         }
@@ -82,7 +109,7 @@ impl Up {
         // The node runs on for the leases that it has, and nothing is deposited.
         context.deployment()?.require_current()?;
         let wallet = self.fund(context, &client).await?;
-        let status = hear_offers(&client).await?;
+        let status = hear_offers(context, &client).await?;
         let data = json!({
             "home": context.home.path(), "address": wallet.address, "free": wallet.free, "wallet": wallet.wallet,
             "peers": status.peers.len(), "offers": status.book.offers, "node": node,
@@ -109,14 +136,16 @@ impl Up {
                 NewWallet::Key { key: Some(code.key), passphrase: self.wallet.passphrase.given(None)? };
             return Ok(Setup { wallet, passphrase_file, maker: Some(code.account), ..market });
         }
-        if !self.market.names_one() {
+        if !self.market.names_one() && self.invite.is_none() {
             refuse!(
                 "{} is not a home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network \
-                 file of its publisher; `sublet devnet` runs a market on this machine",
+                 file of its publisher, or `sublet up --invite CODE`; `sublet market create` founds a private market, and \
+                 `sublet devnet` runs one for tests on this machine",
                 context.home.path().display()
             );
         }
-        let market = self.market.setup().await?;
+        let market =
+            if self.invite.is_some() { self.market.setup_private() } else { self.market.setup().await? };
         Ok(Setup {
             wallet: self.wallet.wallet(context.sdk).await?,
             passphrase_file,
@@ -156,7 +185,8 @@ impl Up {
         if use_faucet(context, &wallet, missing(&wallet)).await? {
             wallet = client.wallet().await?.base;
         }
-        if wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
+        // A member without a credit can still sell.
+        if wallet.wallet.0.saturating_add(wallet.free.0) == 0 && !context.is_private() {
             refuse!("{}", how_to_pay_in(context, &wallet));
         }
         let amount = missing(&wallet).min(wallet.wallet.0);
@@ -170,7 +200,7 @@ impl Up {
 
 /// On a development chain, fills a wallet that has no gas or fewer tokens than are `needed`. Returns whether it has.
 pub(super) async fn use_faucet(context: &Context, wallet: &Wallet, needed: u128) -> anyhow::Result<bool> {
-    if wallet.gas_wei.0 > 0 && wallet.wallet.0 >= needed {
+    if (wallet.gas_wei.0 > 0 && wallet.wallet.0 >= needed) || context.is_private() {
         return Ok(false);
     }
     match faucet::fill(context, needed.max(faucet::TOKENS)).await {
@@ -205,8 +235,8 @@ fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
 }
 
 /// Waits a moment for what is on offer.
-pub(super) async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
-    let deadline = Instant::now() + HEAR_OFFERS;
+pub(super) async fn hear_offers(context: &Context, client: &ApiClient) -> anyhow::Result<Status> {
+    let deadline = Instant::now() + if context.is_private() { HEAR_MEMBERS } else { HEAR_OFFERS };
     loop {
         let status = client.status().await?;
         if status.book.offers > 0 || Instant::now() > deadline {

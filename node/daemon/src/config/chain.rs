@@ -1,10 +1,14 @@
 //! `[chain]`: the RPC endpoints, confirmations and caps on fees.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_chain::{Preset, SendOptions};
+use sublet_chain::{EMBEDDED_SCHEME, Preset, SendOptions};
 use sublet_market::amount::ctk;
 
 use super::{
@@ -14,13 +18,22 @@ use super::{
 
 pub(crate) const WEI_PER_GWEI: u128 = 1_000_000_000;
 
+/// `chain.rpc_url` in a private market.
+pub const EMBEDDED: &str = "embedded";
+
 /// `[chain]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChainConfig {
-    /// The chain's HTTP or HTTPS JSON-RPC endpoint, such as `"http://127.0.0.1:8545"`.
+    /// The chain's HTTP or HTTPS JSON-RPC endpoint, such as `"http://127.0.0.1:8545"`. In a private market it is
+    /// `"embedded"`, and the node keeps the chain itself: see `docs/operating/private-markets.md`.
     #[schemars(extend("format" = "URL"))]
     pub rpc_url: String,
+    /// In a private market, an address on which the node serves Ethereum's JSON-RPC, such as `"127.0.0.1:8545"`. Whoever
+    /// reaches it reads the whole chain, and sends transactions within this member's limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "IP address and port"))]
+    pub serve: Option<SocketAddr>,
     /// More endpoints for the same chain, best first, each from a different operator. The node uses the first endpoint
     /// that serves the chain, does not lag the others and reports a plausible time. It compares them every 20 s (5
     /// minutes at rest), and immediately when the current one fails. With a fallback, two must agree before a
@@ -86,6 +99,24 @@ pub struct ChainConfig {
 }
 
 impl ChainConfig {
+    /// Whether the node keeps the chain of a private market itself.
+    #[must_use]
+    pub fn is_embedded(&self) -> bool {
+        self.rpc_url == EMBEDDED || self.socket().is_some()
+    }
+
+    /// Where the node serves that chain to itself and to the home's commands.
+    pub(crate) fn socket(&self) -> Option<&Path> {
+        self.rpc_url.strip_prefix(EMBEDDED_SCHEME).map(Path::new)
+    }
+
+    pub(super) fn resolve(&mut self, home: &Path) {
+        self.deployment = home.join(&self.deployment);
+        if self.rpc_url == EMBEDDED {
+            self.rpc_url = format!("{EMBEDDED_SCHEME}{}", home.join("chain.sock").display());
+        }
+    }
+
     /// All endpoints, the preferred one first.
     pub fn rpc_urls(&self) -> Vec<&str> {
         std::iter::once(&self.rpc_url).chain(&self.fallback_rpc_urls).map(String::as_str).collect()
@@ -123,7 +154,13 @@ impl ChainConfig {
     }
 
     pub(super) fn check(&self) -> Result<(), Problem> {
-        if !is_http(&self.rpc_url) {
+        if self.rpc_url == EMBEDDED {
+            if !self.fallback_rpc_urls.is_empty() {
+                return wrong("chain.fallback_rpc_urls", "must be empty in a private market");
+            }
+        } else if self.serve.is_some() {
+            return wrong("chain.serve", "is only for a private market: remove it");
+        } else if !is_http(&self.rpc_url) {
             return wrong("chain.rpc_url", "must be an HTTP URL, for example \"http://127.0.0.1:8545\"");
         }
         if !self.fallback_rpc_urls.iter().all(|url| is_http(url)) {

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError};
 use sublet_market::{Domain, Shard, Traits};
-use sublet_p2p::{MAX_ADDRESSES, P2pConfig, SharedBook};
+use sublet_p2p::{MAX_ADDRESSES, Orders, P2pConfig};
 
 use super::{
     human,
@@ -141,7 +141,7 @@ impl P2pSection {
         &self,
         home: &Home,
         domain: Domain,
-        orders: Arc<SharedBook>,
+        orders: Arc<dyn Orders>,
     ) -> Result<P2pConfig, HomeError> {
         Ok(P2pConfig {
             listen: self.listen.clone(),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use toml::de::{DeTable, DeValue, Error};
 
-use super::{Config, ConfigError, Override, legacy, problem::Problem};
+use super::{Config, ConfigError, Override, legacy, private, problem::Problem};
 
 impl Config {
     /// Parses and checks `text`, which came from `path`.
@@ -22,12 +22,13 @@ impl Config {
             key: "provider.aws.provider",
             problem: format!("is not an address, and can be left out: {}", error.message()),
         })?;
-        let config: Self = if overrides.is_empty() && !had_unused {
+        let mut config: Self = if overrides.is_empty() && !had_unused {
             // From the text, so that an error names its line.
             toml::from_str(text).map_err(|error| in_file(path, text, &error))?
         } else {
-            table.try_into().map_err(|error| blame(path, text, overrides, &error))?
+            table.clone().try_into().map_err(|error| blame(path, text, overrides, &error))?
         };
+        private::apply_defaults(&mut config, &table);
         config.check().map_err(|problem| blame_value(path, overrides, problem))?;
         Ok(config)
     }

@@ -59,6 +59,10 @@ pub struct ProviderConfig {
     /// The share of unleased capacity that may be held, pending settlement, for buyers without points or a lease here;
     /// 1 to 100. See `docs/design/trading.md#capacity-holds`.
     pub unknown_buyers_percent: u8,
+    /// A folder that all homes name which sell this host, each on its market. They then have one capacity together. See
+    /// `docs/operating/private-markets.md#selling-on-a-public-market-too`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_capacity: Option<std::path::PathBuf>,
     /// Whether this node settles its accepts for buyers without points or a lease here itself, and pays the gas.
     /// Otherwise they settle, or let the accept lapse. See `docs/reference/protocols.md#mandates`.
     pub settle_for_unknown: bool,
@@ -76,6 +80,7 @@ pub struct ProviderConfig {
     pub discount_percent: u8,
     /// How long machines keep running while the node sees no new block; at least `10s`. They are then stopped, keep
     /// their disks, and restart at the next block. `max_blind` is an alias, and a file may set only one of the two.
+    /// In a private market there is no limit by default.
     #[serde(with = "human", alias = "max_blind")]
     #[schemars(with = "String", extend("format" = "duration"))]
     pub max_offline: Duration,
@@ -136,6 +141,7 @@ impl Default for ProviderConfig {
             min_buyer_points: 0,
             require: Requirements::default(),
             unknown_buyers_percent: 50,
+            shared_capacity: None,
             // An accept that its buyer may settle or not is an option that costs nobody but the provider.
             settle_for_unknown: true,
             trials: true,
@@ -257,6 +263,7 @@ impl ProviderConfig {
             newcomers: self.newcomers.settings(),
             history: self.history.settings(),
             unknown_buyers_percent: self.unknown_buyers_percent,
+            shared_capacity: self.shared_capacity.as_ref().map(|folder| home.path().join(folder)),
             settle_for_unknown: self.settle_for_unknown,
             trials: self.trials,
             trial_boot: self.trial_boot.then(|| self.trial_boot_settings(home)),

@@ -23,6 +23,9 @@ pub struct MarketConfig {
     #[serde(with = "ctk")]
     #[schemars(with = "String", extend("format" = "amount"))]
     pub floor: u128,
+    /// Whether this node's bids ask for a bond, and its offers lock one, where none is named. In a private market the
+    /// defaults of this and of `floor` are `false` and zero.
+    pub bonds: bool,
     /// Maximum offers in the book, and likewise bids; 1,000 to 1,000,000. A full book evicts an order of the maker with
     /// the most orders relative to its balance. An offer takes 500 bytes and a bid 700, and an ended series is
     /// remembered for an hour. The default therefore needs at most about 250 MB, or twice that with crafted orders. A
@@ -49,6 +52,7 @@ impl Default for MarketConfig {
             BookLimits::default();
         Self {
             floor,
+            bonds: true,
             max_orders,
             orders_per_maker: base_orders_per_maker,
             max_orders_per_maker,
@@ -123,7 +127,13 @@ impl BuyerConfig {
 
     pub(crate) fn settings(&self, market: &MarketConfig) -> BuyerSettings {
         let &Self { give_up_after, collect_for, private_machines, .. } = self;
-        BuyerSettings { floor: market.floor, give_up_after, collect_for, private_machines }
+        BuyerSettings {
+            floor: market.floor,
+            bonds: market.bonds,
+            give_up_after,
+            collect_for,
+            private_machines,
+        }
     }
 }
 

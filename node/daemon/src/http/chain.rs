@@ -49,6 +49,7 @@ async fn market(State(state): State<ApiState>, Extension(caller): Extension<Call
     info.account = state.core.account.maker();
     info.key = state.core.account.key();
     info.hosts_workers = state.config.orchestrator.is_some();
+    info.private_market = state.embedded.as_ref().map(|market| market.charter().name.clone());
     let gas = timeout(PRICE_WITHIN, Box::pin(sublet_chain::trade_gas_wei(chain))).await;
     info.trade_gas_wei = gas.ok().and_then(Result::ok).map(Amount);
     Ok(Json(info))

@@ -19,6 +19,7 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(super::confidential::routes())
         .merge(super::maintenance::routes())
         .merge(super::payments::routes())
+        .merge(super::private_market::routes())
         .merge(super::proposal::routes())
         .merge(super::rented::routes())
         .merge(super::reservations::routes())

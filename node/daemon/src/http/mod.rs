@@ -48,6 +48,7 @@ mod parts;
 mod payments;
 mod peers;
 mod ports;
+mod private_market;
 mod programs;
 mod proposal;
 mod providers;

@@ -48,6 +48,10 @@ async fn propose(State(state): State<ApiState>, Query(wanted): Query<ProposalWan
     let kept = current.filter(|_| !wanted.reprice).and_then(OfferTerms::rates);
     let rates = rates(&wanted, kept.unwrap_or_else(|| market.rates.into()))?;
     let mut proposal = Proposal::new(capacity, offer(&capacity, rates, current)?, market);
+    let has_bonds = state.config.market.bonds;
+    if !has_bonds && current.is_none() {
+        proposal.offer.bond_seconds = 0;
+    }
 
     let too_high = || ApiError::invalid("the capacity costs more than a lease can: lower the prices");
     let full = rates.price_of(&capacity).ok_or_else(too_high)?;
@@ -58,7 +62,8 @@ async fn propose(State(state): State<ApiState>, Query(wanted): Query<ProposalWan
     let OfferTerms { price_per_second, bond_seconds, .. } = proposal.offer;
     proposal.min_deposit = with_bond(price_per_second, bond_seconds);
     // A bid's bond follows its price limit, so the cheaper a host is, the more seconds of its own rate it locks.
-    proposal.deposit = with_bond(unsold.max(price_per_second), bond_seconds.max(MAX_RAISED_BOND_SECONDS));
+    let longest = if has_bonds { bond_seconds.max(MAX_RAISED_BOND_SECONDS) } else { bond_seconds };
+    proposal.deposit = with_bond(unsold.max(price_per_second), longest);
     proposal.held = held;
     let net = full.saturating_sub(state.core.chain.params().fee_per_second(full));
     proposal.monthly_earnings = Amount(SECONDS_PER_MONTH.saturating_mul(net.into()));

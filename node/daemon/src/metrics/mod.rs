@@ -66,7 +66,7 @@ impl Metrics {
         Arc::clone(&self.counters)
     }
 
-    /// Where a listener counts: `api`, or `metrics`.
+    /// Where a listener counts: `api`, `chain` or `metrics`.
     #[must_use]
     pub fn requests_of(&self, listener: &'static str) -> RequestCounters {
         self.requests.of(listener)

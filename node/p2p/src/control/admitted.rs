@@ -1,4 +1,4 @@
-//! The keys whose control streams a node takes, and the streams that wait for its API.
+//! The keys whose streams a node takes, and the streams that wait: those of clients for its API, or of members for its chain.
 
 use std::{
     collections::BTreeSet,
@@ -61,7 +61,7 @@ impl Admitted {
     pub(crate) fn offer(&self, stream: InboundTunnel) {
         let client = stream.node;
         if self.contains(client) && self.sender.try_send(stream).is_err() {
-            tracing::warn!(%client, "the API's queue is full; a client's stream is reset");
+            tracing::warn!(%client, "too many streams wait; one is reset");
         }
     }
 

@@ -1,4 +1,5 @@
-//! The connections of admitted clients. They have limits of their own, and take no place from the market's peers.
+//! The connections of admitted clients. They have limits of their own, and take no place from the market's peers. In a private
+//! market, all other connections must be those of members.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -22,6 +23,7 @@ const MAX_CONNECTIONS: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Clients {
     admitted: Arc<Admitted>,
+    members: Option<Arc<Admitted>>,
     /// Also those of peers, because a key may be admitted after it has connected. Bounded by both limits.
     connections: HashMap<ConnectionId, Connection>,
 }
@@ -38,7 +40,12 @@ struct Connection {
 
 impl Clients {
     pub(crate) fn new(admitted: Arc<Admitted>) -> Self {
-        Self { admitted, connections: HashMap::new() }
+        Self { admitted, members: None, connections: HashMap::new() }
+    }
+
+    /// The same for a private market, if there are `members`.
+    pub(crate) fn among(self, members: Option<Arc<Admitted>>) -> Self {
+        Self { members, ..self }
     }
 
     /// Whether a connection is a client's.
@@ -58,7 +65,8 @@ impl Clients {
 
     /// The connections that must be closed now, because their keys were dismissed after they were made.
     pub(crate) fn take_dismissed(&self, now: Instant) -> Vec<ConnectionId> {
-        let dismissed = self.admitted.take_dismissed(now);
+        let lists = self.members.iter().chain([&self.admitted]);
+        let dismissed: Vec<_> = lists.flat_map(|list| list.take_dismissed(now)).collect();
         let is_dismissed = |connection: &Connection| {
             dismissed.iter().any(|(key, at)| connection.key == Some(*key) && connection.since <= *at)
         };
@@ -86,6 +94,10 @@ impl Inspector<connection_limits::Behaviour> for Clients {
         let key = node_key(&peer);
         let is_client = key.is_some_and(|key| self.admitted.contains(key));
         if !is_client {
+            if self.members.as_ref().is_some_and(|members| !key.is_some_and(|key| members.contains(key))) {
+                tracing::debug!(%peer, "refusing a peer that is no member");
+                return Err(ConnectionDenied::new("no member of this market"));
+            }
             verdict?;
         } else if self.count(&peer) >= MAX_PER_KEY || self.clients().count() >= MAX_CONNECTIONS {
             // The newcomer is refused: closing an older connection could end a session.
@@ -149,6 +161,24 @@ mod tests {
         assert_eq!(connect(&mut clients, first, 1_000), MAX_PER_KEY);
         assert_eq!(connect(&mut clients, second, 1_000), MAX_CONNECTIONS - MAX_PER_KEY);
         assert_eq!(connect(&mut clients, third, 1), 0);
+    }
+
+    #[test]
+    fn a_private_market_takes_members_and_the_nodes_own_clients_and_drops_who_is_removed() {
+        let [member, client, outsider] = peers();
+        let members = Arc::<Admitted>::default();
+        members.replace(keys(&[member]));
+        let mut clients = Clients::new(Arc::default()).among(Some(Arc::clone(&members)));
+        clients.admitted.replace(keys(&[client]));
+        let taken = [(0, member), (1, client), (2, outsider)].map(|(id, peer)| {
+            clients
+                .on_established(ConnectionId::new_unchecked(id), peer, Ok(dummy::ConnectionHandler))
+                .is_ok()
+        });
+        assert_eq!(taken, [true, true, false]);
+        members.replace(BTreeSet::new());
+        let later = Instant::now() + Duration::from_secs(60);
+        assert_eq!(clients.take_dismissed(later), [ConnectionId::new_unchecked(0)]);
     }
 
     #[test]

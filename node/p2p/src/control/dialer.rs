@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use libp2p::identity::Keypair;
+use libp2p::{StreamProtocol, identity::Keypair};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
@@ -17,7 +17,12 @@ use super::{
     stream::ClientStream,
     swarm,
 };
-use crate::{P2pError, peer_id, tunnel_stream::TunnelStream};
+use crate::{
+    P2pError,
+    names::{CHAIN, CONTROL},
+    peer_id,
+    tunnel_stream::TunnelStream,
+};
 
 /// Open streams. yamux ends a connection at 256, and the node may still count some that the client has dropped.
 const MAX_STREAMS: usize = 192;
@@ -54,11 +59,27 @@ impl Dialer {
     /// # Errors
     /// The destination's `node` is not a key, or `keypair` is unusable.
     pub fn new(keypair: Keypair, destination: Destination) -> Result<Self, P2pError> {
+        Self::speaking(CONTROL, keypair, destination)
+    }
+
+    /// The same for streams about the chain of a private market, whose host is the destination.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn for_chain(keypair: Keypair, destination: Destination) -> Result<Self, P2pError> {
+        Self::speaking(CHAIN, keypair, destination)
+    }
+
+    fn speaking(
+        protocol: StreamProtocol,
+        keypair: Keypair,
+        destination: Destination,
+    ) -> Result<Self, P2pError> {
         let node = peer_id(destination.node).map_err(|error| P2pError::Setup {
             part: "the connection to the node",
             detail: error.to_string(),
         })?;
-        let swarm = swarm::build(&keypair, node, destination.market)?;
+        let swarm = swarm::build(protocol, &keypair, node, destination.market)?;
         let destination = Arc::new(Mutex::new(destination));
         let (requests, queue) = mpsc::channel(QUEUE_LEN);
         let driver = Box::new(Driver::new(swarm, node, Arc::clone(&destination), queue));

@@ -8,7 +8,7 @@ use std::{
 
 use alloy_primitives::B256;
 use libp2p::{
-    Multiaddr, PeerId, Swarm, Transport as _, connection_limits,
+    Multiaddr, PeerId, StreamProtocol, Swarm, Transport as _, connection_limits,
     core::{ConnectedPoint, transport::timeout::TransportTimeout, upgrade::Version},
     dcutr, dns, identify,
     identity::Keypair,
@@ -20,8 +20,7 @@ use crate::{
     P2pError, address,
     behaviour::{AGENT, KAD_QUERY_LIMIT},
     inspect::{Inspected, Inspector, Kad, Vetting},
-    names::{self, CONTROL},
-    peer_records,
+    names, peer_records,
     reach::{Allowance, Asked, is_direct},
     transport, tunnel,
 };
@@ -87,7 +86,12 @@ impl Inspector<Kad> for Sightings {
 }
 
 /// A swarm for reaching `node`. It opens no socket yet.
-pub(super) fn build(keypair: &Keypair, node: PeerId, market: B256) -> Result<Swarm<Protocols>, P2pError> {
+pub(super) fn build(
+    protocol: StreamProtocol,
+    keypair: &Keypair,
+    node: PeerId,
+    market: B256,
+) -> Result<Swarm<Protocols>, P2pError> {
     let own = keypair.public().to_peer_id();
     // A client relays for nobody, so the allowance is never used.
     let (transport, relay) = transport::all(keypair, &Allowance::new(u32::MAX), &Arc::default())?;
@@ -102,7 +106,7 @@ pub(super) fn build(keypair: &Keypair, node: PeerId, market: B256) -> Result<Swa
         .with_cache_size(0);
     let protocols = Protocols {
         limits,
-        control: tunnel::Behaviour::new(CONTROL, drop),
+        control: tunnel::Behaviour::new(protocol, drop),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_EVERY).with_timeout(PING_LIMIT)),
         identify: identify::Behaviour::new(identify),
         kad: Inspected::with(routing_table(own, market)?, Sightings { node, found: Vec::new() }),

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use self::{discovery::Discovery, peers::Peers, responder::Responder, routers::Routers};
 use super::{
-    BanCounters, Inbound, P2pError, P2pStatus, TradeCounters,
+    BanCounters, Inbound, P2pError, P2pStatus, RequestError, TradeCounters,
     bans::Bans,
     behaviour::{Behaviour, BehaviourEvent},
     commands::Command,
@@ -154,6 +154,10 @@ impl Task {
                 match purpose {
                     Purpose::Tunnel => behaviour.tunnel.open(node, peer, reply),
                     Purpose::Migration => behaviour.migration.open(node, peer, reply),
+                    Purpose::Chain => match behaviour.chain.as_mut() {
+                        Some(chain) => chain.open(node, peer, reply),
+                        None => drop(reply.send(Err(RequestError::Unsupported))),
+                    },
                 }
             }
             Command::Blame { peer, why } => self.blame_for(Some((peer, why)), |banned| &mut banned.sync),

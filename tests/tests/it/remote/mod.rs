@@ -6,6 +6,8 @@ mod project;
 mod vouchers;
 mod world;
 
+pub(crate) use self::world::is_isolated;
+
 mod remote_suite {
     mod jobs;
     mod machines;

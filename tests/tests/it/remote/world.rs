@@ -59,7 +59,7 @@ const LOG_LINES: usize = 40;
 /// Whether this process has an internet of its own. If not, runs the calling test in one that has, and fails as it does.
 ///
 /// Call it on the test's own thread, which the test harness names after the test.
-pub(super) fn is_isolated() -> bool {
+pub(crate) fn is_isolated() -> bool {
     let thread = std::thread::current();
     // A name that matches no test would run nothing, and pass.
     let test = thread.name().filter(|name| name.contains("::")).expect("this is not the thread of a test");

@@ -11,7 +11,7 @@ use super::addresses::Addresses;
 use crate::{
     errors::{Refused, refuse},
     formats::why_unacceptable,
-    output::short,
+    output::{short, who},
 };
 
 /// The providers that have a workload's machines, and those that could have its new ones.
@@ -138,7 +138,7 @@ impl<'a> Gateways<'a> {
             if let Some(offer) = own().next().filter(|_| !own().any(|it| serves(it, self.addresses))) {
                 refuse!(
                     "the gateway {} cannot serve these addresses: name another with --via; {list}",
-                    short(&offer.provider)
+                    who(offer.provider)
                 );
             }
         }
@@ -215,7 +215,7 @@ impl<'a> Gateways<'a> {
         Some(format!(
             "the provider has no such ingress, so visitors come through the gateway {}, which can read their requests; --via none \
              forbids that",
-            short(&offer.provider)
+            who(offer.provider)
         ))
     }
 }

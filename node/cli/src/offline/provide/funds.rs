@@ -18,6 +18,10 @@ pub(super) async fn deposit(
     {
         wallet = holdings(context).await?;
     }
+    if wallet.gas_wei.0 == 0 && context.is_gas_free().await {
+        // Any amount pays for gas that costs nothing.
+        wallet.gas_wei = Amount(1);
+    }
     match decide(&wallet, target, one) {
         Ok(amount) => {
             if wallet.free.0.saturating_add(amount) < all.0 {

@@ -45,6 +45,11 @@ impl Create {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let name = &self.name;
         context.home.require()?;
+        if context.is_private() {
+            refuse!(
+                "a rented node cannot join a private market: invite a computer that stays on as a member instead"
+            );
+        }
         let mut rental = Rental::open_or_new(context, name)?;
         if rental.is_new() && context.contexts().has(name) {
             refuse!("there is a context {name} already: choose another name");

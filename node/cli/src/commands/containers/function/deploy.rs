@@ -32,7 +32,7 @@ use crate::{
     },
     context::Context,
     errors::{Refused, refuse},
-    output::{daily, note, short},
+    output::{daily, note, short, who},
 };
 
 /// Without a budget, the deposit pays all machines for so many seconds.
@@ -187,7 +187,7 @@ impl Deploy {
             }
         };
         let offer = offers.iter().find(|offer| offer.node == node);
-        Ok((node, offer.map_or_else(|| short(&node), |offer| short(&offer.provider))))
+        Ok((node, offer.map_or_else(|| short(&node), |offer| who(offer.provider))))
     }
 }
 
