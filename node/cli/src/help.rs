@@ -107,9 +107,9 @@ pub(crate) const GROUPS: [Group; 5] = [
             ("market", "Run a private market for your group"),
             ("status", "Show what you have, and what needs attention"),
             ("console", "Open the web console"),
-            ("devnet", "Run a test market on this machine"),
         ],
         others: &[
+            ("devnet", "Run a test market on this machine"),
             ("init", "Create a home with its configuration and keys"),
             ("context", "Use a node on another computer"),
             ("node", "Start, stop and inspect the node"),
