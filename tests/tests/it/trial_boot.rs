@@ -83,6 +83,11 @@ async fn only_images_that_boot_are_sold_and_changes_are_tried_again() {
     assert_eq!(passes(&node), 1, "a restart alone repeats nothing");
     let node = reconfigured(&mut net, "provider", |text| text.replace("disk_gib = 2", "disk_gib = 3")).await;
     until_offered(&node, &["tiny"]).await;
+    assert_eq!(passes(&node), 1, "nor does another capacity, which changes no machine");
+    let table = "[provider.hypervisor]\n";
+    let other = format!("{table}stop_timeout = \"19s\"\n");
+    let node = reconfigured(&mut net, "provider", |text| text.replace(table, &other)).await;
+    until_offered(&node, &["tiny"]).await;
     assert_eq!(passes(&node), 2);
 
     write_image(&images, "tiny", false);
