@@ -57,7 +57,7 @@ const CASES: &[(&str, &[(&str, &str)])] = &[
             ("dan", "sublet market continue --key ada/founder.key; member dan .is_host; sublet market credit ben 1"),
             ("ben", "await member dan .is_host"),
             ("cleo", "await sublet wallet withdraw 1; await sublet ssh box -- grep kept /tmp/mark; sublet close box --yes
-                 sublet rent --name last --image tiny --for 1h --yes"),
+                 await shows 'length == 1' offer list; sublet rent --name last --image tiny --for 1h --yes"),
         ],
     ),
     (
