@@ -22,7 +22,8 @@ pub struct Explanation {
     pub fit: usize,
     /// Rules and how many offers fail each, in rule order; an offer counts for every rule that it fails.
     pub failed: Vec<(Rule, usize)>,
-    /// Of the offers that do not fit, the one that fails the fewest rules; if none fits.
+    /// Of the offers that do not fit, the one that fails the fewest rules, and first those of a provider that the bid names; if
+    /// none fits.
     pub nearest: Option<NearestMiss>,
 }
 
@@ -40,7 +41,7 @@ pub struct NearestMiss {
 pub(super) fn explain(book: &Book, bid: &Bid, spec: &Spec, now: u64) -> Explanation {
     let mut explanation = Explanation::default();
     let mut counts = [0_usize; Rule::ALL.len()];
-    let mut nearest: Option<(usize, u64, B256)> = None;
+    let mut nearest: Option<((bool, usize, u64), B256)> = None;
     let sets = &book.offers.sets;
     let wanted = sets.known(&spec.traits);
     // A trait that no set has is in none of them.
@@ -62,15 +63,15 @@ pub(super) fn explain(book: &Book, bid: &Bid, spec: &Spec, now: u64) -> Explanat
         explanation.offers += 1;
         explanation.fit += usize::from(count == 0);
         counts.iter_mut().zip(missed).for_each(|(count, missed)| *count += usize::from(missed));
-        let best = nearest.map_or((usize::MAX, u64::MAX), |(count, price, _)| (count, price));
-        if count > 0 && (count, terms.price) <= best {
-            let candidate = (count, terms.price, book.offers.digest(id));
+        let rank = (!pair.holds(Rule::Provider), count, terms.price);
+        if count > 0 && nearest.is_none_or(|(best, _)| rank <= best) {
+            let candidate = (rank, book.offers.digest(id));
             nearest = Some(nearest.map_or(candidate, |nearest| nearest.min(candidate)));
         }
     }
     explanation.failed = Rule::ALL.into_iter().zip(counts).filter(|(_, count)| *count > 0).collect();
     if explanation.fit == 0 {
-        explanation.nearest = nearest.and_then(|(.., digest)| nearest_miss(book, digest, bid, spec, now));
+        explanation.nearest = nearest.and_then(|(_, digest)| nearest_miss(book, digest, bid, spec, now));
     }
     explanation
 }

@@ -189,6 +189,19 @@ fn makers_without_orders_can_be_forgotten() {
 }
 
 #[test]
+fn the_nearest_offer_is_one_of_the_provider_that_the_bid_names() {
+    let mut book = book();
+    let named = Offer { price_per_second: 20, max_duration: 600, ..orders::offer() };
+    let other = Offer { provider: Address::repeat_byte(0x77), ..orders::offer() };
+    rich(&mut book, other.provider);
+    insert(&mut book, &named, 1_000).unwrap();
+    insert(&mut book, &other, 1_000).unwrap();
+    let bid = Bid { provider: named.provider, ..orders::bid() };
+    let nearest = book.explain(&bid, &orders::spec(), 1_000).nearest.unwrap();
+    assert_eq!((nearest.offer, nearest.rule), (named.digest(&domain()), Rule::Price));
+}
+
+#[test]
 fn explain_counts_rules_and_names_the_nearest_offer() {
     let mut book = book();
     let (bid, spec) = (orders::bid(), orders::spec());

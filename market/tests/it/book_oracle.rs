@@ -317,7 +317,12 @@ impl Both {
             counts.into_iter().filter(|(_, count)| *count > 0).collect::<Vec<_>>()
         );
         let nearest = known.iter().zip(&missed).min_by_key(|(taken, missed)| {
-            (missed.len(), sized(&taken.offer, spec).price_per_second, taken.digest)
+            (
+                missed.contains(&Rule::Provider),
+                missed.len(),
+                sized(&taken.offer, spec).price_per_second,
+                taken.digest,
+            )
         });
         let nearest = nearest.filter(|(_, missed)| !missed.is_empty());
         prop_assert_eq!(

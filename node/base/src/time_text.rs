@@ -27,6 +27,11 @@ pub fn with_zone(text: &str) -> Option<u64> {
     let text = text.trim_matches(['[', ']']);
     let numeric =
         text.replace("UTC+", "+").replace("UTC-", "-").replace("UTC", "+0000").replace("GMT", "+0000");
+    // `date` names a zone that has no abbreviation by its hours.
+    let is_hours = |word: &str| word.len() == 3 && word.starts_with(['+', '-']);
+    let words =
+        numeric.split(' ').map(|word| if is_hours(word) { format!("{word}00") } else { word.to_owned() });
+    let numeric = words.collect::<Vec<_>>().join(" ");
     // RFC 2822 reads an abbreviation that it does not know as UTC.
     if !numeric.trim_end_matches(['Z', 'z']).ends_with(|c: char| c.is_ascii_digit()) {
         return None;
@@ -69,6 +74,8 @@ mod tests {
             "[08/Jan/2027:11:15:00 +0100]",
             "Fri Jan  8 10:15:00 UTC 2027",
             "Fri Jan  8 01:15:00 PM +0300 2027",
+            "Fri Jan  8 13:15:00 +03 2027",
+            "Fri 08 Jan 2027 07:15:00 AM -03",
             "Fri  8 Jan 10:15:00 GMT 2027",
             "Fri 08 Jan 2027 10:15:00 AM UTC",
             "1799403300.5",

@@ -205,10 +205,14 @@ fn left(room: Room, drain: &FullDrain) -> String {
                 .map_or_else(|| "no notice".to_owned(), |until| time(*until))
         })
         .optional("state", 2, |one| &one.state);
+    let leaving = if machines.iter().any(|one| one.leaves) {
+        "\nBuyers of storage move their copies by themselves: --wait waits for that"
+    } else {
+        ""
+    };
     format!(
         "{table}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
-         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond.\nBuyers of storage \
-         move their copies by themselves: --wait waits for that"
+         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond.{leaving}"
     )
 }
 

@@ -160,11 +160,7 @@ impl Migrations {
         let quotes = offers(&new.terms, &new.policy)?;
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {
-            let dearer = TradeTerms {
-                max_rate: new.terms.max_rate.saturating_mul(1_000),
-                min_bond: Some(0),
-                ..new.terms.clone()
-            };
+            let dearer = TradeTerms { max_rate: u64::MAX, min_bond: Some(0), ..new.terms.clone() };
             let mut slower = new.policy.clone();
             slower.min_speed = 0;
             Some(if !offers(&new.terms, &slower)?.is_empty() {

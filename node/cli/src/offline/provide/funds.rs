@@ -18,11 +18,8 @@ pub(super) async fn deposit(
     {
         wallet = holdings(context).await?;
     }
-    if wallet.gas_wei.0 == 0 && context.is_gas_free().await {
-        // Any amount pays for gas that costs nothing.
-        wallet.gas_wei = Amount(1);
-    }
-    match decide(&wallet, target, one) {
+    let has_gas = wallet.gas_wei.0 > 0 || context.is_gas_free().await;
+    match decide(&wallet, has_gas, target, one) {
         Ok(amount) => {
             if wallet.free.0.saturating_add(amount) < all.0 {
                 note!(
@@ -37,12 +34,11 @@ pub(super) async fn deposit(
 }
 
 /// The amount, or what the wallet lacks and the remedy.
-fn decide(wallet: &Wallet, target: u128, least: Amount) -> Result<u128, String> {
+fn decide(wallet: &Wallet, has_gas: bool, target: u128, least: Amount) -> Result<u128, String> {
     let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
     // Only the account's own home moves its tokens.
     let movable = if wallet.operator.is_some() { 0 } else { wallet.wallet.0 };
     let amount = target.saturating_sub(wallet.free.0).min(movable);
-    let has_gas = wallet.gas_wei.0 > 0;
     if wallet.free.0.saturating_add(amount) >= least.0 {
         let no_gas = || {
             format!("a provider pays gas for each lease: send some of the chain's native currency to {key}")
@@ -84,7 +80,7 @@ mod tests {
 
     #[test]
     fn only_what_is_missing_is_deposited_and_less_will_do_down_to_one_bond() {
-        let deposited = |wallet| decide(&wallet, 10 * CTK, Amount(2 * CTK));
+        let deposited = |wallet| decide(&wallet, true, 10 * CTK, Amount(2 * CTK));
         assert_eq!(deposited(wallet(100, 4, 1)), Ok(6 * CTK));
         assert_eq!(deposited(wallet(100, 10, 1)), Ok(0));
         assert_eq!(deposited(wallet(3, 0, 1)), Ok(3 * CTK));
@@ -92,7 +88,9 @@ mod tests {
 
     #[test]
     fn an_unfunded_wallet_is_told_what_to_send_where() {
-        let said = |wallet, target| decide(&wallet, target * CTK, Amount(2 * CTK)).unwrap_err();
+        let said = |wallet: Wallet, target| {
+            decide(&wallet, wallet.gas_wei.0 > 0, target * CTK, Amount(2 * CTK)).unwrap_err()
+        };
         let empty = said(wallet(0, 0, 0), 10);
         assert!(
             empty.contains("send 10 CTK and some of the chain's native currency for gas to 0x0101"),
