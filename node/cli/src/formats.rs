@@ -18,3 +18,8 @@ pub(crate) use sublet_daemon::{
 pub(crate) use sublet_keys::sealed;
 pub(crate) use sublet_p2p::node_key;
 pub(crate) use sublet_store::{AuditEntry, AuditEvent, Ending, SCHEMA_VERSION, audit_digest, check_audit};
+
+/// Whether no other computer reaches this address of a peer.
+pub(crate) fn is_local(address: &libp2p::Multiaddr) -> bool {
+    sublet_p2p::reach_of(address) <= sublet_base::reach::Reach::Host
+}

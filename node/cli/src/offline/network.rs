@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use libp2p::PeerId;
 use serde::Serialize;
 use sublet_api::types::Status;
+use sublet_base::reach::Reach;
 use sublet_chain::{
     ChainError, ChainOptions, Check, DeployOptions, Deployment, FAUCET_GAS_WEI, check_deployment, gas_money,
 };
@@ -24,7 +25,7 @@ use super::{
     public_faucet::PublicFaucet,
     setup::Setup,
 };
-use crate::{context::Context, errors::Shown, output::note, table::Facts, values};
+use crate::{context::Context, errors::Shown, formats::is_local, output::note, table::Facts, values};
 
 /// Network files: what others join this market with.
 #[derive(Debug, Subcommand)]
@@ -136,7 +137,7 @@ impl Create {
             let status: Status = context.client()?.status().await.context(
                 "without --bootstrap the running node is the first peer, and it does not answer: start it, or name a peer",
             )?;
-            status.listen
+            widest(status.listen)
         } else {
             self.bootstrap
         };
@@ -160,6 +161,9 @@ impl Create {
         let file = NetworkFile::sign(network, &context.home.node_identity()?)
             .context("the network file is not written")?;
         file.write(&self.out)?;
+        if let Some(local) = local_part(&file.network) {
+            note!("warning: the file works only on this computer, because others cannot reach {local}");
+        }
         context.output.print(&file, |file| written(file, &self.out))
     }
 
@@ -207,6 +211,37 @@ impl Create {
         }
         Ok(())
     }
+}
+
+fn is_local_peer(address: &str) -> bool {
+    address.parse().is_ok_and(|address| is_local(&address))
+}
+
+/// Without the addresses that only this computer reaches, unless there are no others.
+fn widest(mut addresses: Vec<String>) -> Vec<String> {
+    if !addresses.iter().all(|address| is_local_peer(address)) {
+        addresses.retain(|address| !is_local_peer(address));
+    }
+    addresses
+}
+
+/// What of a network only this computer reaches, and the remedy.
+fn local_part(network: &Network) -> Option<&'static str> {
+    let is_local_url = |url: &String| {
+        let host = url.parse::<reqwest::Url>().ok().and_then(|url| url.host_str().map(str::to_owned));
+        host.is_some_and(|host| {
+            host == "localhost"
+                || host.trim_matches(['[', ']']).parse().is_ok_and(|ip| Reach::of(ip) <= Reach::Host)
+        })
+    };
+    if network.rpc_urls.iter().all(is_local_url) {
+        return Some("its chain: name another endpoint with --rpc-url");
+    }
+    network
+        .bootstrap
+        .iter()
+        .all(|address| is_local_peer(address))
+        .then_some("its peers: name one with --bootstrap")
 }
 
 fn written(file: &NetworkFile, out: &Path) -> String {
@@ -269,4 +304,34 @@ async fn verify(context: &Context, source: &Source) -> anyhow::Result<()> {
     let all = endpoints.len();
     Err(Shown(format!("{bad} of {all} endpoints do not serve this market: ask its publisher for a new file"))
         .into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::network_file::tests::network, *};
+
+    const HERE: &str = "/ip4/127.0.0.1/tcp/1";
+    const THERE: &str = "/ip4/192.168.1.2/tcp/1";
+
+    #[test]
+    fn a_file_names_a_loopback_peer_only_if_there_is_no_other() {
+        let kept = |all: &[&str]| widest(all.iter().map(ToString::to_string).collect());
+        assert_eq!(kept(&[HERE, THERE, "/ip6/::1/tcp/1"]), [THERE]);
+        assert_eq!(kept(&[HERE]), [HERE]);
+    }
+
+    #[test]
+    fn a_file_that_others_cannot_use_is_noticed() {
+        let local = |url: &str, peer: &str| {
+            local_part(&Network { rpc_urls: vec![url.into()], bootstrap: vec![peer.into()], ..network() })
+        };
+        for url in ["http://127.0.0.1:8545", "http://localhost", "http://[::1]:1", "http://0.0.0.0:8545"] {
+            assert!(local(url, THERE).unwrap().contains("--rpc-url"), "{url}");
+        }
+        assert!(local("https://rpc.example.org", HERE).unwrap().contains("--bootstrap"));
+        assert_eq!(
+            [THERE, "/dns4/peer.example.org/tcp/1"].map(|peer| local("http://10.0.0.1", peer)),
+            [None; 2]
+        );
+    }
 }

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use clap::Args;
 use sublet_api::{
-    contexts::{ContextInfo, ContextState, InvitationRequest},
+    contexts::{Code, ContextInfo, ContextState, InvitationRequest},
     types::{Amount, Scope},
 };
 
 use crate::{
     context::Context,
+    formats::is_local,
     output::{lower_case, note, or_empty},
     table::Table,
     values::{self, time},
@@ -56,8 +57,19 @@ impl Invite {
             rights(invited),
             time(invited.valid_until)
         );
+        if invitation.code.parse().is_ok_and(|code| works_only_here(&code)) {
+            note!(
+                "warning: the code works only on this computer: set p2p.listen in node.toml to an address that others reach"
+            );
+        }
         context.output.print(&invitation, |invitation| &invitation.code)
     }
+}
+
+/// Whether no other computer reaches the node, or a peer that leads to it.
+fn works_only_here(code: &Code) -> bool {
+    let mut all = code.addresses.iter().chain(&code.peers);
+    all.all(|bytes| bytes.clone().try_into().is_ok_and(|address| is_local(&address)))
 }
 
 /// `the scope trade and a budget of 5 CTK`
