@@ -26,7 +26,7 @@ help:
 	@echo "CONTRIBUTING.md has the options, and the targets that are needed less often."
 
 .PHONY: demo
-demo: guest claim-target ## One narrated trade on a local chain (KEEP=1 leaves it running)
+demo: tiny-image claim-target ## One narrated trade on a local chain (KEEP=1 leaves it running)
 	CARGO_BUILD_BUILD_DIR=$(CARGO_TARGET_DIR) $(BUILD) --target-dir $(DEMO) --no-default-features --bin sublet --bin harness
 	@$(if $(DEBIAN),guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
 	@$(if $(CONTAINER),$(MAKE) demo-container)
@@ -85,7 +85,7 @@ sim-long: ## An hour of random markets in the simulator, optimised
 	@cp --remove-destination $(BIN)/sublet-sim $(BIN)/sim-long && scripts/sim $(BIN)/sim-long $(or $(WITH),--time 3600)
 
 # The benchmarks with real nodes. The others run in an optimised build.
-WITH_NODES := $(filter infra sizes archive start run jobs ingress guest network,$(ONLY))
+WITH_NODES := $(filter infra sizes archive start run jobs ingress guest network settlements,$(ONLY))
 # The HTTP library is generic, so it is compiled as a part of the daemon.
 OPTIMISED_INGRESS := $(BUILD) --bin sublet --config profile.dev.package.sublet-daemon.opt-level=2
 
@@ -130,9 +130,10 @@ tools: ## Install what is missing: QEMU, anvil, tools for guest images
 	@scripts/install-tools
 
 # The small image of the tests and the demo. Images are kept in the cache.
-.PHONY: guest
-guest: tools
-	@guest/build.sh $(SUBLET_IMAGES)/tiny
+.PHONY: guest tiny-image
+guest: tools tiny-image
+tiny-image:
+	@scripts/install-tools --debian && guest/build.sh $(SUBLET_IMAGES)/tiny
 
 .PHONY: confidential-image
 confidential-image: tools build

@@ -39,8 +39,8 @@ export class Network {
     const net = new Network();
     Object.assign(net, { binary, dir, home: join(dir, 'you'), port: await freePort() });
     process.on('exit', () => net.kill());
-    // A group of its own: Ctrl-C reaches this program, which ends it.
-    net.devnet = spawn(binary, ['devnet', '--output', 'json', '--dir', join(dir, 'net')], {
+    // On anvil, which plays a browser's wallet and moves the clock. A group of its own: Ctrl-C reaches this program, which ends it.
+    net.devnet = spawn(binary, ['devnet', '--anvil', '--output', 'json', '--dir', join(dir, 'net')], {
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });

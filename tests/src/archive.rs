@@ -42,7 +42,7 @@ pub struct Bench;
 impl Tale for Bench {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
         trade_once(net).await?;
-        net.anvil.advance(MONTH).await?;
+        net.chain.advance(MONTH).await?;
         let mut rows = Vec::new();
         for node in net.nodes().to_vec() {
             let (name, store) = (node.name(), node.home().store());

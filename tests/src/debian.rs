@@ -130,7 +130,7 @@ pub struct Doors {
 /// Docker has no bridge, or a port cannot be opened there.
 pub async fn open(net: &Devnet, first: &NodeProcess) -> anyhow::Result<Doors> {
     let here = gateway().await?;
-    let chain: SocketAddr = net.anvil.url().trim_start_matches("http://").parse()?;
+    let chain: SocketAddr = net.chain.url().trim_start_matches("http://").parse()?;
     let chain = Relay::start_at(here, chain, Shape::default()).await?;
     let listen = first.status().await?.listen;
     let (peer, port) =

@@ -9,13 +9,12 @@ mod machine;
 
 use std::{path::Path, time::Duration};
 
-use alloy::providers::Provider as _;
 use alloy_primitives::{Address, B256};
 use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sublet::devnet::{
-    DEVNET_PARAMS, Devnet, NodeProcess,
+    DEVNET_PARAMS, DevChain, Devnet, NodeProcess,
     market::{BUYER_FUNDS, SELLERS, Seller, add_seller, deposit},
 };
 use sublet_api::types::{Amount, BidInfo, LeaseInfo, OfferInfo, Transaction, Wallet};
@@ -91,7 +90,7 @@ impl Facts {
     }
 
     /// The report's JSON.
-    pub fn report(&self, story: &Story, net: &Devnet, verdict: &str) -> Value {
+    pub fn report(&self, story: &Story, net: &Devnet<impl DevChain>, verdict: &str) -> Value {
         json!({
             "verdict": verdict,
             "duration_ms": story.elapsed_ms(),
@@ -115,7 +114,7 @@ impl Facts {
 /// Tells the story on a fresh network, in which the last provider and the buyer may be behind routers. The network stays up;
 /// whoever started it takes it down.
 pub async fn tell(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     behind_routers: bool,
     images: &Path,
     story: &mut Story,
@@ -160,7 +159,7 @@ pub async fn tell(
 }
 
 async fn open_shop(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     seller: &Seller,
     images: &Path,
     facts: &mut Facts,
@@ -177,7 +176,10 @@ async fn open_shop(
     Ok((node, said))
 }
 
-async fn bring_buyer(net: &mut Devnet, facts: &mut Facts) -> anyhow::Result<(NodeProcess, Vec<String>)> {
+async fn bring_buyer(
+    net: &mut Devnet<impl DevChain>,
+    facts: &mut Facts,
+) -> anyhow::Result<(NodeProcess, Vec<String>)> {
     let buyer = net.add_node("buyer", BUYER_FUNDS, None).await?;
     let done = deposit(&buyer, BUYER_FUNDS).await?;
     facts.note_transactions("buyer", &done);
@@ -198,7 +200,10 @@ async fn hear_offers(buyer: &NodeProcess) -> anyhow::Result<((), Vec<String>)> {
     Ok(((), said("sublet offer list", &table)))
 }
 
-async fn trade(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<((BidInfo, Way), Vec<String>)> {
+async fn trade(
+    net: &Devnet<impl DevChain>,
+    buyer: &NodeProcess,
+) -> anyhow::Result<((BidInfo, Way), Vec<String>)> {
     let mut lines = vec![format!("$ sublet {}", shell(&BID))];
     say(&format!("          {}", lines[0]))?;
     let (bid, way) = way::rent(net, buyer, &BID).await?;
@@ -249,7 +254,7 @@ fn winner(bid: &BidInfo, facts: &Facts, sellers: &[NodeProcess]) -> anyhow::Resu
 }
 
 async fn settlement(
-    net: &Devnet,
+    net: &Devnet<impl DevChain>,
     buyer: &NodeProcess,
     winner: &NodeProcess,
     bid: &BidInfo,
@@ -272,7 +277,7 @@ async fn settlement(
             MarketEvent::LeaseActivated { .. } => (winner.name(), "activate"),
             _ => (winner.name(), logged.event.name()),
         };
-        let gas = gas_used(net, logged.tx).await?;
+        let gas = net.bank.report_of(call, logged.tx).await?.gas_used;
         facts.note(who, call, logged.tx, gas, logged.block);
         lines.push(format!(
             "block {:>3}  {:<14} {}  (gas {gas})",
@@ -288,12 +293,6 @@ async fn settlement(
     ));
     lines.push(format!("machine {}", provided.instance.context("the provider names no machine")?));
     Ok(((), lines))
-}
-
-/// What a transaction cost, as the chain has it.
-async fn gas_used(net: &Devnet, tx: B256) -> anyhow::Result<u64> {
-    let receipt = net.anvil.provider().get_transaction_receipt(tx).await?;
-    Ok(receipt.with_context(|| format!("the chain has no receipt of {tx}"))?.gas_used)
 }
 
 async fn close(
@@ -341,7 +340,7 @@ async fn close(
     Ok(((), lines))
 }
 
-async fn balances(net: &Devnet) -> anyhow::Result<Vec<Balance>> {
+async fn balances(net: &Devnet<impl DevChain>) -> anyhow::Result<Vec<Balance>> {
     let mut all = Vec::new();
     for node in net.nodes() {
         let wallet: Wallet = sublet_json(node.binary(), node.home().path(), &["wallet", "balance"]).await?;

@@ -45,7 +45,7 @@ struct Times {
 
 impl Tale for Bench {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
-        net.anvil.set_block_time(BLOCK_SECONDS).await?;
+        net.chain.set_block_time(BLOCK_SECONDS).await?;
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await?;
         deposit(&buyer, BUYER_FUNDS).await?;
         offer(net, &buyer, &images()?).await?;

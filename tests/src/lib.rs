@@ -34,6 +34,7 @@ pub mod report;
 pub mod rpc_proxy;
 pub mod samples;
 pub mod scale;
+pub mod settlements;
 pub mod shaper;
 pub mod sizes;
 pub mod start;

@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use sublet::{
-    devnet::{DEVNET_PARAMS, Devnet, DevnetOptions, stop_signal},
+    devnet::{DEVNET_PARAMS, DevChain, Devnet, DevnetOptions, stop_signal},
     one_line,
 };
+use sublet_chain::anvil::Anvil;
 
 use crate::{
     leftovers::assert_gone,
@@ -23,23 +24,23 @@ pub enum Ended {
 }
 
 /// What happens on a network.
-pub trait Tale {
+pub trait Tale<C: DevChain = Anvil> {
     /// Brings the network up, without nodes.
-    fn start(&mut self, options: DevnetOptions) -> impl Future<Output = anyhow::Result<Devnet>> {
-        async { Ok(Devnet::start(options).await?) }
+    fn start(&mut self, options: DevnetOptions) -> impl Future<Output = anyhow::Result<Devnet<C>>> {
+        async { Ok(C::begin(options, 0).await?) }
     }
 
     /// Acts on the fresh network until the end.
-    fn tell(&mut self, net: &mut Devnet) -> impl Future<Output = anyhow::Result<()>>;
+    fn tell(&mut self, net: &mut Devnet<C>) -> impl Future<Output = anyhow::Result<()>>;
 
     /// Called with how it went, before the network goes: the place to write reports. An error that is handed in
     /// is handed out.
-    fn close(&mut self, net: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended>;
+    fn close(&mut self, net: &Devnet<C>, told: anyhow::Result<Ended>) -> anyhow::Result<Ended>;
 }
 
 /// Runs `tale` on a network of its own, in a directory named after `name` and this process. Whatever happens, the
 /// network is taken down, and errors are reported after that; the first one counts.
-pub async fn with_network(name: &str, tale: &mut impl Tale) -> anyhow::Result<Ended> {
+pub async fn with_network<C: DevChain>(name: &str, tale: &mut impl Tale<C>) -> anyhow::Result<Ended> {
     let mut stopped = stop_signal()?;
     let dir = std::env::temp_dir().join(format!("sublet-{name}-{}", std::process::id()));
     let options = DevnetOptions { dir: dir.clone(), binary: sublet_binary()?, params: DEVNET_PARAMS };
@@ -56,9 +57,9 @@ pub async fn with_network(name: &str, tale: &mut impl Tale) -> anyhow::Result<En
     ended.and_then(|ended| gone.and(Ok(ended)))
 }
 
-async fn tell_and_take_down(
-    mut net: Devnet,
-    tale: &mut impl Tale,
+async fn tell_and_take_down<C: DevChain>(
+    mut net: Devnet<C>,
+    tale: &mut impl Tale<C>,
     stopped: impl Future<Output = ()>,
 ) -> anyhow::Result<Ended> {
     let told = tokio::select! {

@@ -76,7 +76,7 @@ pub async fn deploy(net: &mut Devnet, program: &Path) -> anyhow::Result<((), Vec
         "chain".to_owned(),
         "deploy".to_owned(),
         "--force".to_owned(),
-        format!("--rpc-url={}", net.anvil.url()),
+        format!("--rpc-url={}", net.chain.url()),
         format!("--key={}", key.display()),
         format!("--out={}", file.display()),
         format!("--hold={}s", DEVNET_PARAMS.hold),
@@ -85,7 +85,7 @@ pub async fn deploy(net: &mut Devnet, program: &Path) -> anyhow::Result<((), Vec
     succeed(program, &net.dir().join("deployer"), &arguments.each_ref().map(String::as_str)).await?;
     let theirs = Deployment::read(&file)?;
     ensure!(theirs.market != net.deployment.market, "it has deployed no Market");
-    net.bank = Box::pin(Chain::connect(net.anvil.url(), theirs.clone(), deployer)).await?;
+    net.bank = Box::pin(Chain::connect(net.chain.url(), theirs.clone(), deployer)).await?;
     net.deployment = theirs;
     Ok(((), vec![format!("Market {}", net.deployment.market)]))
 }

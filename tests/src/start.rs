@@ -38,7 +38,7 @@ pub struct Bench;
 
 impl Tale for Bench {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
-        net.anvil.set_block_time(BLOCK_SECONDS).await?;
+        net.chain.set_block_time(BLOCK_SECONDS).await?;
         let (seller, buyer) = (seller(net).await?, net.add_node("buyer", BUYER_FUNDS, None).await?);
         deposit(&buyer, BUYER_FUNDS).await?;
         let first = time_to_shell(&buyer, &seller, "").await?;

@@ -102,7 +102,7 @@ impl Liars {
             let wallet = net.wallet().await?;
             net.fund(wallet.address(), VALIDATOR_FUNDS).await?;
             keys.push(OrderKey::from_bytes(&wallet.to_bytes().0)?);
-            let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await?;
+            let chain = Chain::connect(net.chain.url(), net.deployment.clone(), wallet).await?;
             let (_, _, coins) = chain.validators().validator(Second, chain.address()).await?;
             // They never reveal.
             for call in [TrustCall::ApproveStake { coins }, TrustCall::JoinWith { commitment: B256::ZERO }] {
@@ -200,7 +200,7 @@ impl Trust {
             })
             .await?;
         }
-        net.anvil.advance(3 * EPOCH).await?;
+        net.chain.advance(3 * EPOCH).await?;
         self.honest = honest;
         self.report.validators = [5, 2];
         Ok(Arc::new(liars))
@@ -340,7 +340,7 @@ impl Tale for Trust {
 /// The chain does not answer.
 pub async fn go_to_next_slot(net: &Devnet, second: u64) -> anyhow::Result<()> {
     let now = net.bank.head().await?.timestamp;
-    Ok(net.anvil.advance(EPOCH - now % EPOCH + second).await?)
+    Ok(net.chain.advance(EPOCH - now % EPOCH + second).await?)
 }
 
 async fn add_host(net: &mut Devnet) -> anyhow::Result<NodeProcess> {

@@ -15,11 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use alloy::providers::Provider as _;
 use alloy_primitives::B256;
 use anyhow::Context as _;
 use serde::Serialize;
-use sublet::devnet::{CONFIRMATIONS, Devnet, NodeProcess};
+use sublet::devnet::{CONFIRMATIONS, DevChain, Devnet, NodeProcess};
 use sublet_api::types::BidInfo;
 use sublet_base::phase::BuyerPhase;
 use sublet_market::LeaseState;
@@ -74,14 +73,14 @@ struct Seen {
 
 impl Seen {
     /// Looks until an error.
-    async fn follow(&mut self, net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<()> {
+    async fn follow(&mut self, net: &Devnet<impl DevChain>, buyer: &NodeProcess) -> anyhow::Result<()> {
         loop {
             self.look(net, buyer).await?;
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
-    async fn look(&mut self, net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<()> {
+    async fn look(&mut self, net: &Devnet<impl DevChain>, buyer: &NodeProcess) -> anyhow::Result<()> {
         if self.up.is_none() && net.nodes().iter().any(has_booted) {
             self.up = Some(Instant::now());
         }
@@ -97,7 +96,7 @@ impl Seen {
                 self.settled_in = (lease.state != LeaseState::None).then_some(height);
             }
             (_, Some(height)) if self.deep.is_none() => {
-                let is_deep = net.anvil.provider().get_block_number().await? >= height + CONFIRMATIONS;
+                let is_deep = net.bank.head().await?.number >= height + CONFIRMATIONS;
                 self.deep = is_deep.then(Instant::now);
             }
             _ => {}
@@ -154,7 +153,11 @@ async fn greeting(buyer: &NodeProcess, id: B256) -> anyhow::Result<Duration> {
 }
 
 /// Types a bid that waits for its machine, on a network without machines, and logs in.
-pub async fn rent(net: &Devnet, buyer: &NodeProcess, bid: &[&str]) -> anyhow::Result<(BidInfo, Way)> {
+pub async fn rent(
+    net: &Devnet<impl DevChain>,
+    buyer: &NodeProcess,
+    bid: &[&str],
+) -> anyhow::Result<(BidInfo, Way)> {
     let (begun, mut seen) = (Instant::now(), Seen::default());
     let (binary, home) = (buyer.binary(), buyer.home().path());
     let rented = async {

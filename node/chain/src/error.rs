@@ -35,9 +35,7 @@ pub enum ChainError {
     #[error("the market's chain is not available: {0}")]
     Embedded(String),
     /// The RPC answered with an error that is not a revert.
-    #[error(
-        "the RPC at {url} refused {method}: {reason}; check that `chain.rpc_url` is a full Ethereum JSON-RPC"
-    )]
+    #[error("{}", refusal(url, method, reason))]
     Rpc {
         /// The RPC, without anything that may be a secret.
         url: String,
@@ -361,6 +359,26 @@ pub enum ChainError {
         /// What the RPC says it is.
         version: String,
     },
+    /// The faucet was asked for a token that the development chain's own key has not deployed.
+    #[error(
+        "this market has no faucet: its tokens are with {holder}, who can give some by `sublet wallet send`"
+    )]
+    NoFaucet {
+        /// Whom the supply was minted to.
+        holder: Address,
+    },
+    /// An address would get more from the faucet than it may.
+    #[error(
+        "the faucet gives an address at most {limit}, of which {address} can still get {left}: ask for less"
+    )]
+    FaucetLimit {
+        /// Who has asked.
+        address: Address,
+        /// The limit, with the token's symbol.
+        limit: String,
+        /// What is left of it.
+        left: String,
+    },
     /// An answer or a log does not decode.
     #[error(
         "cannot decode {what} ({reason}): check that `chain.rpc_url` is the right chain and that this binary \
@@ -398,6 +416,16 @@ pub enum ChainError {
     /// Signing failed, or the system gave no randomness.
     #[error("cannot sign: {0}; check the wallet's key")]
     Signing(String),
+}
+
+/// A private market's endpoint is the home's own node, which says the remedy itself.
+fn refusal(url: &str, method: &str, reason: &str) -> String {
+    if url == crate::rpc::EMBEDDED_LABEL {
+        return format!("the market's chain refused {method}: {reason}");
+    }
+    format!(
+        "the RPC at {url} refused {method}: {reason}; check that `chain.rpc_url` is a full Ethereum JSON-RPC"
+    )
 }
 
 impl ChainError {

@@ -102,7 +102,7 @@ pub use deploy::{DeployOptions, deploy};
 pub use deployment::{CodeHashes, Deployment};
 pub use error::{ChainError, JournalError};
 pub use extend::extend;
-pub use faucet::{FAUCET_GAS_WEI, faucet, gas_money};
+pub use faucet::{FAUCET_GAS_WEI, FAUCET_LIMIT, faucet, gas_money};
 pub use fee_cap::{FeeHold, HeldBack};
 pub use finality::Finality;
 pub use gas::{GasSchedule, Work, read_gas_prices};

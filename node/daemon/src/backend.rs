@@ -13,7 +13,7 @@ use sublet_volumes::storage::NoMachines;
 
 use crate::config::{Config, ProviderConfig};
 
-/// The chain of anvil and Hardhat, and so of `sublet devnet`, where nobody pays real money for a slow machine.
+/// The chain of `sublet devnet`, anvil and Hardhat, where nobody pays real money for a slow machine.
 pub(crate) const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
 
 /// Where the guest images are: `SUBLET_IMAGES`, or the cache folder that `make` builds them in.

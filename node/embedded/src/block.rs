@@ -87,10 +87,10 @@ impl Outcome {
     }
 
     /// An ordinary header of EIP-1559, so that tools can hash it. Its nonce is the term.
-    pub(crate) fn header(&self, at: Place, founder: Address, logs_bloom: Bloom) -> Header {
+    pub(crate) fn header(&self, at: Place, charter: &Charter, logs_bloom: Bloom) -> Header {
         Header {
             parent_hash: at.parent,
-            beneficiary: founder,
+            beneficiary: charter.founder,
             state_root: self.state_root,
             transactions_root: self.transactions_root,
             receipts_root: self.receipts_root,
@@ -101,7 +101,7 @@ impl Outcome {
             timestamp: at.timestamp,
             mix_hash: at.parent,
             nonce: B64::from(self.term),
-            base_fee_per_gas: Some(0),
+            base_fee_per_gas: Some(charter.gas_price()),
             ..Header::default()
         }
     }
@@ -188,7 +188,11 @@ impl Transaction {
         (to, input): (TxKind, Bytes),
         gas_limit: u64,
     ) -> Result<Self, Error> {
-        let unsigned = TxEip1559 { chain_id, nonce, gas_limit, to, input, ..TxEip1559::default() };
+        Self::signed(key, TxEip1559 { chain_id, nonce, gas_limit, to, input, ..TxEip1559::default() })
+    }
+
+    pub(crate) fn signed(key: &OrderKey, unsigned: TxEip1559) -> Result<Self, Error> {
+        let chain_id = unsigned.chain_id;
         let signature = Signature::from_raw_array(key.sign_digest(unsigned.signature_hash()).as_bytes());
         let signed = unsigned.into_signed(signature.map_err(|error| Error::Refused(error.to_string()))?);
         Self::decode(TxEnvelope::from(signed).encoded_2718().into(), chain_id)

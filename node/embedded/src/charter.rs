@@ -1,10 +1,14 @@
 //! What a private market is founded with.
 
-use alloy_primitives::{Address, B256, keccak256};
+use alloy_primitives::{Address, B256, U256, keccak256};
 use serde::{Deserialize, Serialize};
 
 /// Chain ids are drawn from here: above those of registered chains, and within what browser wallets take.
 const FIRST_CHAIN_ID: u64 = 1 << 48;
+/// That of anvil and Hardhat too, by which nodes know that no money is real.
+const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
+/// One gwei.
+const DEVELOPMENT_GAS_PRICE: u64 = 1_000_000_000;
 
 /// The facts from which block 0 follows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +30,21 @@ impl Charter {
     pub fn new(name: &str, founder: Address, created_at: u64) -> Self {
         let drawn = founder.iter().take(6).fold(0, |id, byte| id << 8 | u64::from(*byte));
         Self { name: name.to_owned(), founder, chain_id: FIRST_CHAIN_ID + drawn, created_at }
+    }
+
+    /// The charter of a [`Development`](crate::Development) chain.
+    pub(crate) fn for_development(founder: Address, created_at: u64) -> Self {
+        Self { name: "devnet".to_owned(), founder, chain_id: DEVELOPMENT_CHAIN_ID, created_at }
+    }
+
+    /// The wei that a unit of gas costs in every block. A private market has no native currency.
+    pub(crate) fn gas_price(&self) -> u64 {
+        if self.chain_id == DEVELOPMENT_CHAIN_ID { DEVELOPMENT_GAS_PRICE } else { 0 }
+    }
+
+    /// The wei that an address has in block 0.
+    pub(crate) fn first_balance(&self, address: Address) -> U256 {
+        if self.gas_price() > 0 && address == self.founder { U256::from(u128::MAX >> 8) } else { U256::ZERO }
     }
 
     /// What block 0 names as its parent.

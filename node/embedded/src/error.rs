@@ -60,6 +60,8 @@ pub enum Error {
     /// A request may have arrived.
     #[error("the connection to a member's node has failed: {0}")]
     Link(#[from] io::Error),
+    #[error("cannot listen on loopback: {0}")]
+    Listen(io::Error),
     #[error("the node is stopping")]
     Stopping,
 }

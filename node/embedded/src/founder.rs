@@ -37,6 +37,12 @@ pub struct Credit {
 }
 
 impl Credit {
+    /// So many base units, once or in each month.
+    #[must_use]
+    pub const fn new(amount: u128, is_monthly: bool) -> Self {
+        Self { amount, is_monthly }
+    }
+
     /// So many base units, once.
     #[must_use]
     pub const fn once(amount: u128) -> Self {
@@ -259,7 +265,42 @@ fn is_later_month(now: u64, then: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use alloy::signers::local::PrivateKeySigner;
+    use sublet_chain::{DeployOptions, deploy};
+    use sublet_market::amount::BASE_UNITS_PER_CTK as CTK;
+
     use super::*;
+    use crate::{Charter, HEARTBEAT, rpc::Rpc, sequencer::Pace};
+
+    #[tokio::test]
+    async fn a_monthly_credit_is_paid_once_in_a_later_month_and_missed_months_are_not_made_up_for() {
+        const HUNDRED_DAYS: u64 = 100 * 86_400;
+        let (dir, key) = (tempfile::tempdir().unwrap(), OrderKey::from_bytes(&[1; 32]).unwrap());
+        let (then, behind) = (wall::unix_seconds() - HUNDRED_DAYS, Arc::new(AtomicU64::new(HUNDRED_DAYS)));
+        let replica = Arc::new(
+            Replica::open(&dir.path().join("chain"), Charter::new("lab", key.address(), then)).unwrap(),
+        );
+        let pace = Pace { heartbeat: HEARTBEAT, behind: Arc::clone(&behind) };
+        let (sequencer, task) = Sequencer::at_pace(Arc::clone(&replica), key.clone(), B256::ZERO, pace);
+        tokio::spawn(task);
+        let mut options = DeployOptions::default();
+        options.chain.transport = Some(Arc::new(Rpc::new(Arc::clone(&replica), Arc::new(sequencer.clone()))));
+        let signer = PrivateKeySigner::from_slice(&[1; 32]).unwrap();
+        let (contracts, _) = deploy("http://embedded.chain", signer, options).await.unwrap();
+        let founder = Founder::new(key, Arc::clone(&replica), sequencer, &contracts);
+        let all = supply(&replica, contracts.token).unwrap();
+        founder.begin("ada", (B256::ZERO, Address::repeat_byte(2)), Credit::monthly(30 * CTK)).await.unwrap();
+        let paid_by = async |now| {
+            founder.pay_monthly(now).await.unwrap();
+            (all - supply(&replica, contracts.token).unwrap()) / CTK
+        };
+        assert_eq!(paid_by(then).await, 30);
+        behind.store(0, Ordering::Relaxed);
+        let now = wall::unix_seconds();
+        assert_eq!([paid_by(now).await, paid_by(now).await], [60, 60]);
+    }
 
     #[test]
     fn a_month_ends_at_midnight_in_utc() {

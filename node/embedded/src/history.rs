@@ -76,7 +76,7 @@ impl History<'_> {
             (_, earlier) => Outcome::empty(earlier.term, earlier.state_root),
         };
         let all = self.transactions(number)?;
-        Ok((outcome.header(self.place(number)?, self.charter.founder, bloom_of(&all)), all))
+        Ok((outcome.header(self.place(number)?, self.charter, bloom_of(&all)), all))
     }
 
     pub(crate) fn transactions(self, number: u64) -> Result<Vec<Executed>, Error> {

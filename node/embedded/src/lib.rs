@@ -23,6 +23,7 @@
 mod block;
 mod charter;
 mod create;
+mod development;
 mod error;
 mod evm;
 mod files;
@@ -43,6 +44,7 @@ pub use self::{
     block::{Block, Head, Transaction},
     charter::Charter,
     create::create,
+    development::Development,
     error::{Error, MemberError},
     files::Files,
     founder::{Credit, Founder},

@@ -1,6 +1,12 @@
 //! Orders transactions into blocks: at once when there are some, and all that have come meanwhile in one.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use alloy::consensus::Transaction as _;
 use alloy_primitives::B256;
@@ -23,6 +29,14 @@ pub const HEARTBEAT: Duration = Duration::from_secs(15);
 /// Submissions that wait for a block: several blocks' worth.
 const QUEUE_LEN: usize = 1_024;
 
+/// When blocks are made, and which time they get.
+pub(crate) struct Pace {
+    /// The time between blocks without transactions.
+    pub(crate) heartbeat: Duration,
+    /// Seconds by which the chain's clock is late.
+    pub(crate) behind: Arc<AtomicU64>,
+}
+
 /// Transactions that go into one block.
 struct Submission {
     transactions: Vec<Transaction>,
@@ -44,8 +58,17 @@ pub struct Sequencer(mpsc::Sender<Submission>);
 impl Sequencer {
     /// A sequencer of the node `host`, and its task. That ends once every clone is dropped.
     pub fn new(replica: Arc<Replica>, key: OrderKey, host: B256) -> (Self, impl Future<Output = ()> + Send) {
+        Self::at_pace(replica, key, host, Pace { heartbeat: HEARTBEAT, behind: Arc::default() })
+    }
+
+    pub(crate) fn at_pace(
+        replica: Arc<Replica>,
+        key: OrderKey,
+        host: B256,
+        pace: Pace,
+    ) -> (Self, impl Future<Output = ()> + Send) {
         let (sender, queue) = mpsc::channel(QUEUE_LEN);
-        (Self(sender), Task { replica, key, host, queue, next: None, is_failing: false }.run())
+        (Self(sender), Task { replica, key, host, pace, queue, next: None, is_failing: false }.run())
     }
 
     /// Returns the height of the transactions' block once that is on disk.
@@ -66,6 +89,7 @@ struct Task {
     replica: Arc<Replica>,
     key: OrderKey,
     host: B256,
+    pace: Pace,
     queue: mpsc::Receiver<Submission>,
     /// It did not fit into the last block.
     next: Option<Submission>,
@@ -81,7 +105,7 @@ impl Task {
             if self.next.is_none() {
                 // Refused transactions make no block, and must not put the next one off.
                 let age = if self.is_failing { Duration::ZERO } else { self.replica.tip().seen.elapsed() };
-                match timeout(HEARTBEAT.saturating_sub(age), self.queue.recv()).await {
+                match timeout(self.pace.heartbeat.saturating_sub(age), self.queue.recv()).await {
                     Ok(None) => return,
                     Ok(submission) => self.next = submission,
                     Err(_) => {}
@@ -116,7 +140,8 @@ impl Task {
         let replica = Arc::clone(&self.replica);
         let key = self.key.clone();
         let host = self.host;
-        let made = blocking(move || replica.append((&key, host), wall::unix_seconds(), &all)).await;
+        let time = wall::unix_seconds().saturating_sub(self.pace.behind.load(Ordering::Relaxed));
+        let made = blocking(move || replica.append((&key, host), time, &all)).await;
         let was_failing = std::mem::replace(&mut self.is_failing, made.is_err());
         match made {
             Ok(results) => {

@@ -53,7 +53,8 @@ impl State<'_> {
 
     fn account(self, address: Address) -> Result<Account, Error> {
         let row = self.history.rows.last_of(Key::Account(address, 0), Key::Account(address, self.block))?;
-        Ok(row.map(|(_, row)| decode_exact(row)).transpose()?.unwrap_or(Account::EMPTY))
+        let first = Account { balance: self.history.charter.first_balance(address), ..Account::EMPTY };
+        Ok(row.map(|(_, row)| decode_exact(row)).transpose()?.unwrap_or(first))
     }
 
     /// The rows that a transaction changes. Under Cancun's rules a contract can destroy itself only in the transaction that

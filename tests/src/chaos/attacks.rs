@@ -23,8 +23,8 @@ const LIES: [(Fault, When); 3] =
 
 /// One trade for each attack.
 pub async fn run(net: &mut Devnet, images: &Path) -> anyhow::Result<Vec<Row>> {
-    let endpoint = RpcProxy::start(net.anvil.url()).await?;
-    let honest = format!("fallback_rpc_urls = [\"{}\"]", net.anvil.url());
+    let endpoint = RpcProxy::start(net.chain.url()).await?;
+    let honest = format!("fallback_rpc_urls = [\"{}\"]", net.chain.url());
     net.rpc_url = endpoint.url().to_owned();
     let mut stage = Stage::set(net, images).await?;
     for who in [super::Who::Provider, super::Who::Buyer] {

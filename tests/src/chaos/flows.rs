@@ -97,7 +97,7 @@ async fn close(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
 async fn sold(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
     stage.reconfigure(Who::Provider, "settle_for_unknown = false", "settle_for_unknown = true").await?;
     let buyer = stage.node(Who::Buyer).address()?;
-    stage.net.anvil.set_balance(buyer, 0).await?;
+    stage.net.chain.set_balance(buyer, 0).await?;
     let end = async {
         let id = rented(stage, case).await?;
         closed(stage, id).await
@@ -298,10 +298,10 @@ async fn offline(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
     stage.set_max_offline(MAX_OFFLINE).await?;
     let id = rented(stage, case).await?;
     stage.keep_away(Who::Provider);
-    stage.net.anvil.pause();
+    stage.net.chain.pause();
     let gone =
         stage.until("the provider pauses it", SOON, async |stage| Ok(stage.is_down(Who::Provider))).await;
-    stage.net.anvil.resume();
+    stage.net.chain.resume();
     gone?;
     stage.bring_back(Who::Provider)?;
     log_in(stage, id).await?;

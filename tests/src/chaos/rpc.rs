@@ -90,7 +90,7 @@ pub async fn run(
     which: RpcFaults,
     latest_stop: u64,
 ) -> anyhow::Result<Vec<Row>> {
-    let proxy = RpcProxy::start(net.anvil.url()).await?;
+    let proxy = RpcProxy::start(net.chain.url()).await?;
     net.rpc_url = proxy.url().to_owned();
     let mut stage = Stage::set(net, images).await?;
     let other = stage.another_chain().await?;

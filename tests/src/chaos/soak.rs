@@ -140,7 +140,7 @@ async fn has_begun(client: &ApiClient, id: B256) -> anyhow::Result<bool> {
 async fn leap(net: &Devnet, every: Duration) -> anyhow::Result<()> {
     loop {
         tokio::time::sleep(every).await;
-        net.anvil.advance(LEAP).await?;
+        net.chain.advance(LEAP).await?;
     }
 }
 
@@ -328,7 +328,7 @@ impl Soak {
             owed += balances.free;
             outside += balances.wallet;
         }
-        let bucket = Market::new(market, net.anvil.provider()).burnBucket().call().await?;
+        let bucket = Market::new(market, net.chain.provider()).burnBucket().call().await?;
         let there = net.bank.balances(market).await?.wallet;
         owed += bucket.payouts + bucket.fees;
         ensure!(there == owed, "the Market has {there} base units and owes {owed}");

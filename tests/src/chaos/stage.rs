@@ -259,9 +259,9 @@ impl<'a> Stage<'a> {
 
     /// The RPC hangs for so long. Tells whether a machine was stopped meanwhile.
     pub(super) async fn go_dark(&self, dark_for: Duration) -> anyhow::Result<bool> {
-        self.net.anvil.pause();
+        self.net.chain.pause();
         let stopped = self.look_for(dark_for).await;
-        self.net.anvil.resume();
+        self.net.chain.resume();
         stopped
     }
 
@@ -307,7 +307,7 @@ impl<'a> Stage<'a> {
 
     /// Mines so many blocks that no reorganisation reaches what happened up to now.
     pub(super) async fn bury(&self) -> anyhow::Result<()> {
-        Ok(self.net.anvil.mine(DEEPEST).await?)
+        Ok(self.net.chain.mine(DEEPEST).await?)
     }
 
     /// Takes the newest blocks back: so many, or more if the transaction that was just seen lies deeper. In words.
@@ -324,7 +324,7 @@ impl<'a> Stage<'a> {
         let before = self.net.bank.head().await?.number;
         let mut depth = depth;
         loop {
-            self.net.anvil.reorg(depth).await?;
+            self.net.chain.reorg(depth).await?;
             if is_gone(self).await? {
                 return Ok(format!("blocks {} to {before} were replaced", before + 1 - depth));
             }
@@ -342,7 +342,7 @@ impl<'a> Stage<'a> {
 
     /// Moves chain time.
     pub(super) async fn advance(&self, seconds: u64) -> anyhow::Result<()> {
-        Ok(self.net.anvil.advance(seconds).await?)
+        Ok(self.net.chain.advance(seconds).await?)
     }
 
     /// Ends both nodes, and says which of their files are open although all leases are over; starts them again.

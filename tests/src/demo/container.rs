@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, ensure};
 use sublet::devnet::{
-    Devnet, NodeProcess,
+    DevChain, Devnet, NodeProcess,
     market::{SELLER_FUNDS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of, with_slow_boots},
 };
 use sublet_api::types::OffersWanted;
@@ -32,7 +32,7 @@ pub(crate) const STARTED_WITHIN: Duration = Duration::from_secs(1_200);
 /// # Errors
 /// A step that failed.
 pub async fn run_container(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     buyer: &NodeProcess,
     images: &Path,
     story: &mut Story,
@@ -46,7 +46,7 @@ pub async fn run_container(
 
 /// Starts the provider emil, and waits until the buyer has its offer.
 pub(crate) async fn offer(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     buyer: &NodeProcess,
     images: &Path,
 ) -> anyhow::Result<((), Vec<String>)> {

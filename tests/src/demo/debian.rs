@@ -6,7 +6,7 @@ use std::{fs, path::Path, time::Duration};
 use anyhow::ensure;
 use sublet::{
     devnet::{
-        Devnet, NodeProcess,
+        DevChain, Devnet, NodeProcess,
         market::{SELLER_FUNDS, deposit, offer_of},
     },
     offline::setup::{Backend, ProviderSetup},
@@ -36,7 +36,7 @@ const BOOTED_WITHIN: Duration = Duration::from_secs(600);
 /// # Errors
 /// A step that failed.
 pub async fn rent_debian(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     buyer: &NodeProcess,
     images: &Path,
     story: &mut Story,
@@ -50,7 +50,7 @@ pub async fn rent_debian(
     story.step("it has installed that, and the lease ends", look(buyer, &bid)).await
 }
 
-async fn offer(net: &mut Devnet, images: &Path) -> anyhow::Result<((), Vec<String>)> {
+async fn offer(net: &mut Devnet<impl DevChain>, images: &Path) -> anyhow::Result<((), Vec<String>)> {
     let (images_dir, capacity) = (images.to_path_buf(), UNIT);
     let (overcommit, accel, network) = (1, "tcg".into(), Network::Internet);
     let backend = Backend::Hypervisor { images_dir, capacity, overcommit, accel, network };

@@ -98,7 +98,7 @@ async fn first(net: &mut Devnet, site: &Site, provider: &NodeProcess) -> anyhow:
     mining(net, false).await?;
     let bid: BidInfo = sublet_json(buyer.binary(), buyer.home().path(), &bid_args(site, false)).await?;
     until("the settlement was not sent", SOON, || async {
-        let pending: serde_json::Value = net.anvil.provider().client().request("txpool_status", ()).await?;
+        let pending: serde_json::Value = net.chain.provider().client().request("txpool_status", ()).await?;
         let count = pending["pending"].as_str().unwrap_or("0x0").to_owned();
         Ok((count != "0x0").then_some(()))
     })
@@ -150,7 +150,7 @@ async fn second(
     // Long enough for two passes of both engines and two blocks.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let address = buyer.status().await?.address;
-    let sent = net.anvil.provider().get_transaction_count(address).await?;
+    let sent = net.chain.provider().get_transaction_count(address).await?;
     ensure!(sent == 0, "{sent} transactions were sent");
     ensure!(
         site.machines(provider).await?.is_empty() && adapter_calls(provider)? == calls_before,
@@ -212,12 +212,12 @@ async fn run_to_the_end(
     let instance = provided.instance.context("the provider names no machine")?;
     let seen = site.inspect(buyer, id, &instance, PRICE_CTK).await?;
 
-    net.anvil.advance(DURATION).await?;
+    net.chain.advance(DURATION).await?;
     until("the machine was not removed at the end of the funds", SOON, || async {
         Ok(site.machines(provider).await?.is_empty().then_some(()))
     })
     .await?;
-    net.anvil.advance(u64::from(DEVNET_PARAMS.hold)).await?;
+    net.chain.advance(u64::from(DEVNET_PARAMS.hold)).await?;
     let ended = until("the lease was not finished", SOON, || async {
         let done =
             lease(provider, &name).await?.is_some_and(|l| l.provider_phase == Some(ProviderPhase::Done));
@@ -260,7 +260,7 @@ async fn balance(node: &NodeProcess) -> anyhow::Result<u128> {
 
 /// What has left circulation: the dead address's balance and what the token's burn has destroyed.
 async fn burned(net: &Devnet) -> anyhow::Result<u128> {
-    let token = CloudToken::new(net.deployment.token, net.anvil.provider());
+    let token = CloudToken::new(net.deployment.token, net.chain.provider());
     let dead: U256 = token.balanceOf(DEAD).call().await?;
     let supply: U256 = token.totalSupply().call().await?;
     let minted = U256::from(1_000_000 * BASE_UNITS_PER_CTK);
@@ -268,7 +268,7 @@ async fn burned(net: &Devnet) -> anyhow::Result<u128> {
 }
 
 async fn mining(net: &Devnet, on: bool) -> anyhow::Result<()> {
-    Ok(net.anvil.set_block_time(on.into()).await?)
+    Ok(net.chain.set_block_time(on.into()).await?)
 }
 
 /// How often the provider's engine has started a machine, by its log.

@@ -242,7 +242,7 @@ impl Infra {
 /// Lets validators look: they do once in a slot, and say what they found within some seconds of this machine's time.
 pub async fn pass(net: &Devnet) -> anyhow::Result<()> {
     tokio::time::sleep(Duration::from_secs(3)).await;
-    Ok(net.anvil.advance(STEP).await?)
+    Ok(net.chain.advance(STEP).await?)
 }
 
 /// Moves the clock to the validators' next epoch, if an application waits for its random number.
@@ -252,7 +252,7 @@ pub async fn skip_to_draws(net: &Devnet) -> anyhow::Result<()> {
             net.bank.infra().application(address).await?.ask(Contract::epochCall {}).await?.drawBlock;
         let wait = (drawn_in * COMMITTEES).saturating_sub(net.bank.head().await?.timestamp);
         if wait > 0 {
-            net.anvil.advance(wait).await?;
+            net.chain.advance(wait).await?;
         }
     }
     Ok(())
@@ -309,15 +309,15 @@ impl Shop {
         self.write(groups)?;
         let proposer = self.hosts.first().context("there are hosts")?;
         let file = self.file.to_string_lossy();
-        net.anvil.advance(2).await?;
+        net.chain.advance(2).await?;
         let proposed = self.run(proposer, &["infra", "propose", "shop", &file, "--why", why]).await?;
         let id = proposed["proposal"].as_str().context("an id")?;
-        net.anvil.advance(5).await?;
+        net.chain.advance(5).await?;
         for host in &self.hosts {
             self.run(host, &["infra", "vote", "shop", id, "for"]).await?;
         }
         for _ in 0..2 {
-            net.anvil.advance(65).await?;
+            net.chain.advance(65).await?;
             self.run(proposer, &["infra", "execute", "shop", id]).await?;
         }
         let begun = Instant::now();
@@ -364,7 +364,7 @@ impl Shop {
         self.until_up(net, self.workers().await?.len()).await?;
         // Who has nothing but reserves says so within a pass or two.
         tokio::time::sleep(Duration::from_secs(3)).await;
-        net.anvil.advance(EPOCH).await?;
+        net.chain.advance(EPOCH).await?;
         until("the next epoch does not begin", LIMIT, async || {
             skip_to_draws(net).await?;
             Ok((self.status().await?["epoch"].as_u64() > Some(before)).then_some(()))
@@ -389,7 +389,7 @@ pub async fn add_validators(net: &mut Devnet) -> anyhow::Result<()> {
         })
         .await?;
     }
-    Ok(net.anvil.advance(2 * COMMITTEES).await?)
+    Ok(net.chain.advance(2 * COMMITTEES).await?)
 }
 
 /// A host with a seat, whose node runs what falls to them.

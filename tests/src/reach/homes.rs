@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
 use anyhow::Context as _;
-use sublet::devnet::{Devnet, market::SELLERS};
+use sublet::devnet::{DevChain, Devnet, market::SELLERS};
 use sublet_base::port::free_port;
 
 use super::{
@@ -40,8 +40,8 @@ impl Homes {
     ///
     /// # Errors
     /// A program of the system fails, or a file cannot be written.
-    pub fn settle(&self, net: &mut Devnet) -> anyhow::Result<()> {
-        self.0.publish_chain(net.anvil.url())?;
+    pub fn settle(&self, net: &mut Devnet<impl DevChain>) -> anyhow::Result<()> {
+        self.0.publish_chain(net.chain.url())?;
         let [first, second, third] = &SELLERS;
         place_in_public(net, [first.name, second.name])?;
         place(net, first.name, &format!("SUBLET__P2P__LISTEN='{}' {GATEWAY}", listen(RELAYS[0])))?;
@@ -50,7 +50,7 @@ impl Homes {
 }
 
 /// Lets two nodes listen at the public addresses of this process's own network.
-pub(super) fn place_in_public(net: &mut Devnet, names: [&str; 2]) -> anyhow::Result<()> {
+pub(super) fn place_in_public(net: &mut Devnet<impl DevChain>, names: [&str; 2]) -> anyhow::Result<()> {
     for (name, address) in names.into_iter().zip(RELAYS) {
         place(net, name, &format!("SUBLET__P2P__LISTEN='{}'", listen(address)))?;
     }
@@ -58,13 +58,17 @@ pub(super) fn place_in_public(net: &mut Devnet, names: [&str; 2]) -> anyhow::Res
 }
 
 /// Lets nodes run on the hosts, in their order.
-pub(super) fn place_on_hosts(net: &mut Devnet, internet: &Internet, names: &[&str]) -> anyhow::Result<()> {
+pub(super) fn place_on_hosts(
+    net: &mut Devnet<impl DevChain>,
+    internet: &Internet,
+    names: &[&str],
+) -> anyhow::Result<()> {
     names.iter().enumerate().try_for_each(|(host, name)| place_on_host(net, internet, name, host))
 }
 
 /// Lets a node run on a host, with its API on this process's loopback too.
 pub(super) fn place_on_host(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     internet: &Internet,
     name: &str,
     host: usize,
@@ -84,7 +88,7 @@ pub(super) fn listen(address: &str) -> String {
 }
 
 /// Lets a node be started by a script that puts `before` before its program.
-pub(super) fn place(net: &mut Devnet, name: &str, before: &str) -> anyhow::Result<()> {
+pub(super) fn place(net: &mut Devnet<impl DevChain>, name: &str, before: &str) -> anyhow::Result<()> {
     let script = net.dir().join(format!("{name}.sh"));
     let text = format!("#!/bin/sh\nexec env {before} '{}' \"$@\"\n", sublet_binary()?.display());
     write_program(&script, &text).with_context(|| script.display().to_string())?;

@@ -32,7 +32,7 @@ impl Links {
     /// # Errors
     /// A program of the system fails, or a file cannot be written.
     pub fn settle(&self, net: &mut Devnet, hosted: &[&str], beside: [&str; 2]) -> anyhow::Result<()> {
-        self.0.publish_chain(net.anvil.url())?;
+        self.0.publish_chain(net.chain.url())?;
         place_in_public(net, beside)?;
         place_on_hosts(net, &self.0, hosted)
     }

@@ -110,7 +110,7 @@ impl Sites {
     /// nft refuses the rules.
     pub fn publish_chain(&self, net: &mut Devnet) -> anyhow::Result<()> {
         CHAIN.clone_into(&mut net.rpc_url);
-        self.internet.publish_chain(net.anvil.url())
+        self.internet.publish_chain(net.chain.url())
     }
 
     /// Lets a node run on the computer of its name, or else at a public address of its own in this process's network.
@@ -128,7 +128,7 @@ impl Sites {
         }
         // The chain's public address works only from other networks.
         let settings =
-            format!("SUBLET__CHAIN__RPC_URL={} SUBLET__P2P__LISTEN='{}'", net.anvil.url(), listen(&address));
+            format!("SUBLET__CHAIN__RPC_URL={} SUBLET__P2P__LISTEN='{}'", net.chain.url(), listen(&address));
         place(net, name, &settings)
     }
 

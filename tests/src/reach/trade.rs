@@ -116,7 +116,7 @@ pub(super) async fn run(internet: &Internet) -> anyhow::Result<Trade> {
     let _ = std::fs::remove_dir_all(&dir);
     let options = DevnetOptions { dir, binary: sublet_binary()?, params: DEVNET_PARAMS };
     let net = Devnet::start(options).await?;
-    internet.publish_chain(net.anvil.url())?;
+    internet.publish_chain(net.chain.url())?;
     let traded = trade(&net).await;
     net.down().await?;
     traded

@@ -224,7 +224,7 @@ async fn a_node_that_sees_chain_time_jump_after_its_peers_fetches_their_new_offe
     let (_dir, mut net) = devnet().await;
     let seller = net.add_node("seller", SELLER_FUNDS, Some(host(4, 1024, 8))).await.unwrap();
     deposit(&seller, SELLER_FUNDS).await.unwrap();
-    let proxy = RpcProxy::start(net.anvil.url()).await.unwrap();
+    let proxy = RpcProxy::start(net.chain.url()).await.unwrap();
     net.rpc_url = proxy.url().to_owned();
     net.add_node("buyer", 0, None).await.unwrap();
     let buyer =
@@ -240,7 +240,7 @@ async fn a_node_that_sees_chain_time_jump_after_its_peers_fetches_their_new_offe
 
     let before = ignored().await;
     proxy.set(Fault::Stale(0)).await.unwrap();
-    net.anvil.advance(7_200).await.unwrap();
+    net.chain.advance(7_200).await.unwrap();
     until("the renewed offer is not ignored", SOON, async || Ok((ignored().await > before).then_some(())))
         .await
         .unwrap();

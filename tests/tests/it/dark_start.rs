@@ -41,7 +41,7 @@ async fn until_runs(provider: &NodeProcess, wanted: bool, limit: Duration) {
 async fn a_buyer_reaches_its_machine_without_an_rpc_and_without_a_node() {
     let (_dir, mut net) = devnet().await;
     add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
-    let proxy = RpcProxy::start(net.anvil.url()).await.unwrap();
+    let proxy = RpcProxy::start(net.chain.url()).await.unwrap();
     net.rpc_url = proxy.url().to_owned();
     let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
     deposit(&buyer, BUYER_FUNDS).await.unwrap();
@@ -102,7 +102,7 @@ mod long_suite {
         let (_dir, mut net) = devnet().await;
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
-        let proxy = RpcProxy::start(net.anvil.url()).await.unwrap();
+        let proxy = RpcProxy::start(net.chain.url()).await.unwrap();
         net.rpc_url = proxy.url().to_owned();
         let (provider, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
         until_offers(&buyer, 1).await;
@@ -110,7 +110,7 @@ mod long_suite {
         let id = rented["id"].as_str().unwrap();
         until_runs(&provider, true, SOON).await;
         let metered = until_active(&buyer, id).await.metered_seconds;
-        net.anvil.advance(RENTED - metered - LEFT - NOTED.as_secs()).await.unwrap();
+        net.chain.advance(RENTED - metered - LEFT - NOTED.as_secs()).await.unwrap();
         tokio::time::sleep(NOTED).await;
 
         proxy.set(Fault::Cut).await.unwrap();
@@ -139,7 +139,7 @@ mod long_suite {
         proxy.set(Fault::None).await.unwrap();
         provider.wait_until_up().await.unwrap();
         // HOLD of the development network after the end of the funds.
-        net.anvil.advance(RENTED).await.unwrap();
+        net.chain.advance(RENTED).await.unwrap();
         until("the lease is not over", SOON, || async {
             let lease = told(&buyer, &["lease", "show", id]).await;
             Ok((lease["state"] == "ended" && provider.machines().await.unwrap().is_empty()).then_some(()))

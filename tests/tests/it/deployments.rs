@@ -170,7 +170,7 @@ async fn a_file_becomes_a_machine_and_goes_again() {
     let show = ["lease", "show", machine["lease"].as_str().unwrap()];
     let until_then = told(&buyer, &show).await["funded_until"].as_u64().unwrap();
     let now = buyer.status().await.unwrap().chain_time;
-    net.anvil.advance(until_then - 55 - now).await.unwrap();
+    net.chain.advance(until_then - 55 - now).await.unwrap();
     until("nobody pays for more time", SOON, async || {
         let lease = told(&buyer, &show).await;
         Ok((lease["funded_until"].as_u64() > Some(until_then)).then_some(()))

@@ -35,9 +35,9 @@ async fn the_doctor_finds_what_keeps_a_provider_from_selling_and_what_does_not()
     assert_eq!(ask(&provider, &["wallet", "deposit", "20"]).await.code, Some(0));
     let (_, found) = examine().await;
     assert_eq!(finding(&found, "funds")["verdict"], "ok", "{found}");
-    net.anvil.pause();
+    net.chain.pause();
     let (code, found) = examine().await;
-    net.anvil.resume();
+    net.chain.resume();
     assert_eq!((code, &finding(&found, "chain")["verdict"]), (Some(4), &Value::from("failed")), "{found}");
     net.down().await.unwrap();
 }

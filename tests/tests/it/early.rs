@@ -47,12 +47,12 @@ async fn a_machine_boots_behind_its_door_and_goes_when_its_settlement_is_undone(
     buyer.kill();
     let mut depth = 1;
     while net.bank.lease(lease).await.unwrap().state != LeaseState::None {
-        net.anvil.reorg(depth).await.unwrap();
+        net.chain.reorg(depth).await.unwrap();
         depth += 1;
     }
     // The provider waits until every block up to the deadline is deep enough.
-    net.anvil.advance(20).await.unwrap();
-    net.anvil.mine(2_050).await.unwrap();
+    net.chain.advance(20).await.unwrap();
+    net.chain.mine(2_050).await.unwrap();
     until("the machine of an undone settlement stays", SOON, async || Ok((!machine.exists()).then_some(())))
         .await
         .unwrap();

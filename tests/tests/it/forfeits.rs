@@ -94,16 +94,16 @@ mod long_suite {
         let id = told(&buyer, &bid).await["id"].as_str().unwrap().to_owned();
         let state = async || net.bank.lease(id.parse().unwrap()).await.unwrap().state;
 
-        net.anvil.set_block_time(0).await.unwrap();
+        net.chain.set_block_time(0).await.unwrap();
         until("the bid is not settled", SOON, async || {
-            net.anvil.mine(1).await?;
+            net.chain.mine(1).await?;
             Ok((state().await == LeaseState::Opened).then_some(()))
         })
         .await
         .unwrap();
         // One more block confirms the settlement.
-        net.anvil.mine(1).await.unwrap();
-        until("no activation is sent", SOON, async || Ok(net.anvil.has_pending().await?.then_some(())))
+        net.chain.mine(1).await.unwrap();
+        until("no activation is sent", SOON, async || Ok(net.chain.has_pending().await?.then_some(())))
             .await
             .unwrap();
 
@@ -111,7 +111,7 @@ mod long_suite {
         assert!(machine.exists());
         let mine_once_removed = async {
             until("the machine stays", SOON, async || Ok((!machine.exists()).then_some(()))).await.unwrap();
-            net.anvil.set_block_time(1).await.unwrap();
+            net.chain.set_block_time(1).await.unwrap();
         };
         let close = ["lease", "close", &id, "--yes"];
         let (closed, ()) = tokio::join!(told(&seller, &close), mine_once_removed);

@@ -195,7 +195,7 @@ async fn an_account_and_its_node_vouch_for_each_other() {
 
 /// All that ever went into the chain: every transaction's input.
 async fn chain_inputs(net: &Devnet) -> Vec<u8> {
-    let provider = net.anvil.provider();
+    let provider = net.chain.provider();
     let mut inputs = Vec::new();
     for number in 0..=provider.get_block_number().await.unwrap() {
         let block = provider.get_block(number.into()).full().await.unwrap().unwrap();

@@ -76,7 +76,7 @@ async fn state(node: &NodeProcess) -> Value {
 }
 
 async fn wait(net: &Devnet, seconds: u64) {
-    net.anvil.advance(seconds).await.unwrap();
+    net.chain.advance(seconds).await.unwrap();
 }
 
 /// The documents of the literature, whole: shards of 5,000 workers, and confidential workers.

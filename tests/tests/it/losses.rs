@@ -175,7 +175,7 @@ mod long_suite {
     async fn a_deployment_whose_node_slept_gets_its_disk_back_and_status_says_so_until_it_is_acknowledged() {
         let (mut stage, old) = Stage::deployed(BUYER_FUNDS, "lease: 5m").await;
         stage.buyer.stop(SOON).await;
-        stage.net.anvil.advance(400).await.unwrap();
+        stage.net.chain.advance(400).await.unwrap();
         stage.restart_buyer().await;
         let new = stage.until_another(&old).await;
         assert_eq!(in_guest(&stage.buyer, &new, READ_MARK).await, "precious");
@@ -195,9 +195,9 @@ mod long_suite {
             "by its name"
         );
         // Without the chain, nothing is well.
-        stage.net.anvil.pause();
+        stage.net.chain.pause();
         let dark = status(&stage.buyer).await;
-        stage.net.anvil.resume();
+        stage.net.chain.resume();
         assert!(dark["well"] == false && dark["needs"][0]["kind"] == "chain_down", "{dark}");
         stage.net.down().await.unwrap();
     }
@@ -216,7 +216,7 @@ mod long_suite {
         seller_at(&mut stage.net, "dear", 1, 2 * RATE).await;
         until_offers(&stage.buyer, 2).await;
         stage.buyer.stop(SOON).await;
-        stage.net.anvil.advance(400).await.unwrap();
+        stage.net.chain.advance(400).await.unwrap();
         stage.restart_buyer().await;
         let new = stage.until_another(&old).await;
         assert_eq!(in_guest(&stage.buyer, &new, READ_MARK).await, "precious");
@@ -247,13 +247,13 @@ mod long_suite {
         let (mut stage, old) = Stage::deployed(BUYER_FUNDS, "lease: 5m").await;
         stage.buyer.stop(SOON).await;
         cut_power(&stage.provider);
-        stage.net.anvil.advance(400).await.unwrap();
+        stage.net.chain.advance(400).await.unwrap();
         seller(&mut stage.net, "other", 1).await;
         stage.restart_buyer().await;
         stage
             .until_shown("its kept disk is not bid for", |app| app.to_string().contains("its kept disk"))
             .await;
-        stage.net.anvil.advance(60).await.unwrap();
+        stage.net.chain.advance(60).await.unwrap();
         let new = stage.until_another(&old).await;
         assert_eq!(in_guest(&stage.buyer, &new, READ_MARK).await, "empty");
         assert_eq!(until_need(&stage.buyer, "disk_not_restored").await["subject"], old.as_str());
@@ -270,7 +270,7 @@ mod long_suite {
         let problem = until_need(&stage.buyer, "deployment_problem").await;
         assert!(problem["what"].as_str().unwrap().contains("running machines are paid first"), "{problem}");
         let now = stage.buyer.status().await.unwrap().chain_time;
-        stage.net.anvil.advance(first_end - 55 - now).await.unwrap();
+        stage.net.chain.advance(first_end - 55 - now).await.unwrap();
         stage
             .until_shown("the machine is not paid", |app| app["paid_until"].as_u64() > Some(first_end))
             .await;
@@ -348,7 +348,7 @@ mod long_suite {
     #[tokio::test]
     async fn an_endpoint_that_denies_the_end_of_a_lease_is_named_and_holds_it_no_longer_than_its_funds() {
         let mut stage = Stage::new(BUYER_FUNDS).await;
-        let liar = RpcProxy::start(stage.net.anvil.url()).await.unwrap();
+        let liar = RpcProxy::start(stage.net.chain.url()).await.unwrap();
         let fallback = format!("[chain]\nfallback_rpc_urls = [\"{}\"]\n", liar.url());
         stage.buyer =
             reconfigured(&mut stage.net, "buyer", |text| text.replacen("[chain]\n", &fallback, 1)).await;
@@ -359,7 +359,7 @@ mod long_suite {
         liar.set(Fault::Active).await.unwrap();
         told(&stage.provider, &["lease", "close", lease, "--yes"]).await;
         assert_eq!(until_need(&stage.buyer, "endpoints_disagree").await["subject"], lease);
-        stage.net.anvil.advance(1_500).await.unwrap();
+        stage.net.chain.advance(1_500).await.unwrap();
         let is_over =
             async || Ok((told(&stage.buyer, &["bid", "show", lease]).await["phase"] == "done").then_some(()));
         until("the lease stays open", SOON, is_over)

@@ -261,10 +261,10 @@ mod long_suite {
             .await
             .unwrap();
         // It has let the machine go, so its taker's silence is no reason to start it.
-        stage.net.anvil.advance(100).await.unwrap();
+        stage.net.chain.advance(100).await.unwrap();
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(running(&stage.first).await, 0);
-        stage.net.anvil.advance(300).await.unwrap();
+        stage.net.chain.advance(300).await.unwrap();
         until_dead(&mut stage.net, &stage.first, None).await;
         assert_eq!(in_guest(&stage.buyer, &stage.lease, "cat /data/note").await, "from the first host");
         stage.until_over(&new).await;

@@ -42,7 +42,7 @@ async fn a_home_that_joins_by_the_network_file_meets_the_market() {
 
     // Who has joined can ask others in.
     let out = dir.path().join("again.json").display().to_string();
-    let create = ["network", "create", "--name", "again", "--rpc-url", net.anvil.url(), "--out", &out];
+    let create = ["network", "create", "--name", "again", "--rpc-url", net.chain.url(), "--out", &out];
     let own = told(&newcomer, &create).await;
     assert_eq!(told(&newcomer, &["network", "show", &out]).await, own);
     let wrong = ask(&newcomer, &["network", "show", &out, "--publisher", &publisher]).await;

@@ -27,7 +27,7 @@ impl Vault {
     async fn make(net: &Devnet, name: &str, funds: u128) -> Self {
         let home = net.dir().join(name);
         let deployment = net.dir().join("deployment.json").display().to_string();
-        let args = ["init", "--no-passphrase", "--rpc-url", net.anvil.url(), "--deployment", &deployment];
+        let args = ["init", "--no-passphrase", "--rpc-url", net.chain.url(), "--deployment", &deployment];
         let made: Value = json(&sublet_binary().unwrap(), &home, &args).await.unwrap();
         let address = made["address"].as_str().unwrap().parse().unwrap();
         net.fund(address, funds).await.unwrap();

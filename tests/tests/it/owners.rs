@@ -81,7 +81,7 @@ async fn agree_to_a_lease(net: &Devnet, home: &Home) {
     let wallet = net.wallet().await.unwrap();
     let buys = OrderKey::from_bytes(&wallet.to_bytes().0).unwrap();
     net.fund(buys.address(), BUYER_FUNDS).await.unwrap();
-    let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await.unwrap();
+    let chain = Chain::connect(net.chain.url(), net.deployment.clone(), wallet).await.unwrap();
     for call in [Call::Approve { amount: BUYER_FUNDS }, Call::Deposit { amount: BUYER_FUNDS }] {
         chain.execute(call).await.unwrap();
     }
@@ -200,7 +200,7 @@ mod long_suite {
         let approved = ask(&seller, &["wallet", "operator", "approve", &key]).await;
         assert_eq!(approved.code, Some(0), "{approved:?}");
         let deploying = DeployOptions { params: DEVNET_PARAMS, ..DeployOptions::default() };
-        let (other, _) = deploy(net.anvil.url(), net.wallet().await.unwrap(), deploying).await.unwrap();
+        let (other, _) = deploy(net.chain.url(), net.wallet().await.unwrap(), deploying).await.unwrap();
         let home = copy_home(seller.home().path(), net.dir().join("elsewhere"));
         other.write(&home.join("deployment.json")).unwrap();
         let elsewhere = NodeProcess::start("elsewhere", seller.binary(), Home::new(home)).await.unwrap();

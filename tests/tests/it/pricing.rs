@@ -17,7 +17,7 @@ const FEED: Address = Address::repeat_byte(0xfe);
 /// A round of `age` seconds ago, in which a token is worth so many cents.
 async fn publish(net: &Devnet, cents: i128, age: u64) {
     let feed = FakePriceFeed { answer: cents * 1_000_000, updated_at: wall::unix_seconds() - age };
-    net.anvil.set_code(FEED, feed.code()).await.unwrap();
+    net.chain.set_code(FEED, feed.code()).await.unwrap();
 }
 
 /// Waits until a provider's only offer has this reason, and checks that people are told it in words.

@@ -113,7 +113,7 @@ async fn a_new_lease_has_the_disk_of_an_old_one_until_its_time_is_over() {
     .await
     .unwrap();
 
-    net.anvil.advance(3_700).await.unwrap();
+    net.chain.advance(3_700).await.unwrap();
     until_folders(&provider, (0, 0)).await;
     net.down().await.unwrap();
 }

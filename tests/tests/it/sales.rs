@@ -34,12 +34,12 @@ async fn addresses(node: &NodeProcess) -> Vec<Multiaddr> {
 
 /// How many transactions an address has sent.
 async fn sent_by(net: &Devnet, address: Address) -> u64 {
-    net.anvil.provider().get_transaction_count(address).await.unwrap()
+    net.chain.provider().get_transaction_count(address).await.unwrap()
 }
 
 /// Who has sent a transaction.
 async fn sender(net: &Devnet, tx: B256) -> Address {
-    net.anvil.provider().get_transaction_by_hash(tx).await.unwrap().unwrap().from()
+    net.chain.provider().get_transaction_by_hash(tx).await.unwrap().unwrap().from()
 }
 
 /// A peer that is not our node, which has met `there`.
@@ -62,18 +62,18 @@ async fn who_has_tokens_and_no_gas_money_rents_tops_up_and_closes_and_the_provid
     deposit(&buyer, BUYER_FUNDS).await.unwrap();
     until_offers(&buyer, 1).await;
     let (us, them) = (buyer.address().unwrap(), seller.address().unwrap());
-    net.anvil.set_balance(us, 0).await.unwrap();
+    net.chain.set_balance(us, 0).await.unwrap();
     let before = sent_by(&net, us).await;
 
     // So slow that the machine is there a good while before its lease is active.
-    net.anvil.set_block_time(3).await.unwrap();
+    net.chain.set_block_time(3).await.unwrap();
     let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
     let id = rented["id"].as_str().unwrap();
     let settled = told(&buyer, &["bid", "show", id]).await["settle_tx"].as_str().unwrap().parse().unwrap();
     assert_eq!(sender(&net, settled).await, them, "an accept is a sale");
 
     told(&buyer, &["lease", "top-up", id, "--for", "10m"]).await;
-    net.anvil.set_block_time(1).await.unwrap();
+    net.chain.set_block_time(1).await.unwrap();
     let lease = until_active(&buyer, id).await;
     assert_eq!(lease.funded_until, lease.started_at + 1_200);
     let closed = told(&buyer, &["lease", "close", id]).await;

@@ -72,7 +72,7 @@ pub(crate) async fn trader(net: &Devnet) -> (OrderKey, Chain) {
     let wallet = net.wallet().await.unwrap();
     net.fund(wallet.address(), BUYER_FUNDS).await.unwrap();
     let key = OrderKey::from_bytes(&wallet.to_bytes().0).unwrap();
-    let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await.unwrap();
+    let chain = Chain::connect(net.chain.url(), net.deployment.clone(), wallet).await.unwrap();
     for call in [Call::Approve { amount: BUYER_FUNDS }, Call::Deposit { amount: BUYER_FUNDS }] {
         chain.execute(call).await.unwrap();
     }

@@ -25,7 +25,7 @@ const DECIMALS: u8 = 6;
 
 /// Makes the token, whose supply goes to `holder`.
 async fn create_token(net: &Devnet, holder: Address) -> Address {
-    let chain = net.anvil.provider();
+    let chain = net.chain.provider();
     let _: Value = chain.raw_request("hardhat_impersonateAccount".into(), json!([holder])).await.unwrap();
     let data = format!("0x{}{}", CODE.trim(), hex::encode(B256::with_last_byte(DECIMALS)));
     let creation = json!([{ "from": holder, "data": data }]);
@@ -44,13 +44,13 @@ async fn change_token(net: &mut Devnet) {
     let file = net.dir().join("deployment.json");
     let (key, out) = (key_file(net.dir(), &deployer), file.display().to_string());
     let args =
-        ["chain", "deploy", "--rpc-url", net.anvil.url(), "--key", &key, "--token", &token, "--out", &out];
+        ["chain", "deploy", "--rpc-url", net.chain.url(), "--key", &key, "--token", &token, "--out", &out];
     let params = ["--force", "--hold", "60s", "--notice", "5s"];
     let binary = sublet_tests::sublet_binary().unwrap();
     let said = succeed(&binary, net.dir(), &[&args[..], &params].concat()).await.unwrap();
     assert!(said.contains("(DIV)"), "{said}");
     net.deployment = Deployment::read(&file).unwrap();
-    net.bank = Chain::connect(net.anvil.url(), net.deployment.clone(), deployer).await.unwrap();
+    net.bank = Chain::connect(net.chain.url(), net.deployment.clone(), deployer).await.unwrap();
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn a_new_network_is_paid_in_the_token_that_its_founder_names() {
     let (binary, home) = (sublet_tests::sublet_binary().unwrap(), dir.path().join("founder"));
     let file = dir.path().join("network.json").display().to_string();
     let create = async |token: Address| {
-        let market = ["network", "create", "--name", "test", "--rpc-url", net.anvil.url(), "--out", &file];
+        let market = ["network", "create", "--name", "test", "--rpc-url", net.chain.url(), "--out", &file];
         let more = ["--bootstrap", "/ip4/127.0.0.1/tcp/1", "--token", &token.to_string()];
         succeed(&binary, &home, &[&market[..], &more].concat()).await
     };

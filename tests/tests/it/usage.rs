@@ -40,7 +40,7 @@ async fn both_sides_sign_what_a_machine_has_used_and_a_third_party_can_check_it(
         .await
         .unwrap()
     };
-    net.anvil.advance(FIVE_MINUTES).await.unwrap();
+    net.chain.advance(FIVE_MINUTES).await.unwrap();
     let first = signed(&buyer, 1).await;
     let counted = &first["records"][0]["record"];
     assert!(counted["usage"]["cpu_ms"].as_u64().unwrap() > 100, "{first}");

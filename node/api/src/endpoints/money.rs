@@ -33,7 +33,7 @@ endpoints! {
 
     /// Get free tokens and gas on a development chain
     /// - request: `{"amount":"…"}`
-    /// - response: `{"address":"0x…","tx":"0x…"}`: the node's key, and the transfer to it. Only anvil and Hardhat allow this
+    /// - response: `{"address":"0x…","tx":"0x…"}`: the node's key, and the transfer to it. An address gets at most 10,000 tokens
     /// - command: `sublet faucet`
     faucet(): POST "/v1/wallet/faucet", needs Wallet, body MoveTokens => Json FaucetGift;
 

@@ -107,3 +107,16 @@ async fn faucets_at_once_each_give_once() {
         assert_eq!(chain.balances(taker).await.unwrap().wallet, gifts * CTK, "{taker}");
     }
 }
+
+#[tokio::test]
+async fn an_address_gets_no_more_than_the_faucets_limit_in_all() {
+    let world = World::new(instant()).await;
+    let take = |byte, ctk| {
+        Box::pin(faucet(world.anvil.url(), &world.deployment, Address::repeat_byte(byte), ctk, 1))
+    };
+    take(0xa1, 9_000 * CTK).await.unwrap();
+    let refusal = take(0xa1, 1_001 * CTK).await.unwrap_err().to_string();
+    assert!(refusal.contains("at most 10000 CTK") && refusal.contains("still get 1000 CTK"), "{refusal}");
+    take(0xa1, 1_000 * CTK).await.unwrap();
+    take(0xa2, 10_000 * CTK).await.unwrap();
+}

@@ -9,7 +9,7 @@ use sublet_adapter_hypervisor::Network;
 use sublet_api::types::{Amount, MoveTokens, PostOffer, Transaction};
 use sublet_market::{OfferTerms, Resources, Traits, amount::BASE_UNITS_PER_CTK};
 
-use super::{Devnet, DevnetError, NodeProcess, process::ProcessError};
+use super::{DevChain, Devnet, DevnetError, NodeProcess, process::ProcessError};
 use crate::offline::setup::{Backend, ProviderSetup};
 
 pub use sublet_daemon::backend::default_images;
@@ -38,7 +38,11 @@ pub struct Seller {
 
 impl Seller {
     /// Its provider settings.
-    pub(super) fn setup(&self, net: &Devnet, images: &Path) -> Result<ProviderSetup, DevnetError> {
+    pub(super) fn setup(
+        &self,
+        net: &Devnet<impl DevChain>,
+        images: &Path,
+    ) -> Result<ProviderSetup, DevnetError> {
         let images_dir = match self.only_image {
             Some(name) => images_with_one(net, self.name, name, images)?,
             None => images.to_path_buf(),
@@ -73,7 +77,7 @@ pub const BUYER_FUNDS: u128 = 50 * BASE_UNITS_PER_CTK;
 
 /// Starts a provider, funds it, and posts its offer. Also returns the transactions of its deposit.
 pub async fn add_seller(
-    net: &mut Devnet,
+    net: &mut Devnet<impl DevChain>,
     seller: &Seller,
     images: &Path,
 ) -> Result<(NodeProcess, Vec<Transaction>), DevnetError> {
@@ -152,7 +156,12 @@ pub async fn deposit(node: &NodeProcess, amount: u128) -> Result<Vec<Transaction
 }
 
 /// An images folder in which the demo's image has another name.
-fn images_with_one(net: &Devnet, node: &str, image: &str, images: &Path) -> Result<PathBuf, DevnetError> {
+fn images_with_one(
+    net: &Devnet<impl DevChain>,
+    node: &str,
+    image: &str,
+    images: &Path,
+) -> Result<PathBuf, DevnetError> {
     let dir = net.dir().join(format!("images-{node}"));
     let made = std::fs::create_dir_all(&dir)
         .and_then(|()| std::os::unix::fs::symlink(images.join(IMAGE), dir.join(image)));

@@ -5,6 +5,7 @@
 //! every machine, file and process; what happens when it is dropped, by an error or a panic, is the same, less
 //! gently.
 
+mod chain;
 pub mod market;
 pub(crate) mod playground;
 pub(crate) mod prerequisites;
@@ -17,9 +18,8 @@ use alloy::signers::local::PrivateKeySigner;
 use alloy_primitives::Address;
 use sublet_base::home::Home;
 use sublet_chain::{
-    Call, Chain, ChainError, DeployOptions, Deployment, TxReport,
-    anvil::{Anvil, AnvilConfig, AnvilError, PENDING_POLL},
-    deploy,
+    Call, Chain, ChainError, Deployment, TxReport,
+    anvil::{Anvil, AnvilError},
 };
 use sublet_keys::NewWallet;
 use sublet_market::lease::Params;
@@ -30,11 +30,13 @@ use crate::offline::{
     setup::{ProviderSetup, Setup, SetupError, init},
 };
 
-pub use self::process::{NodeProcess, ProcessError};
-pub use crate::signals::stop_signal;
+pub use sublet_embedded::Development;
 
-/// Gas money of each node: 10 of the chain's native currency.
-const GAS_MONEY_WEI: u128 = 10_000_000_000_000_000_000;
+pub use self::{
+    chain::DevChain,
+    process::{NodeProcess, ProcessError},
+};
+pub use crate::signals::stop_signal;
 
 /// How long a node may take to end before it is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
@@ -52,6 +54,8 @@ pub const DEVNET_PARAMS: Params =
 pub enum DevnetError {
     #[error(transparent)]
     Anvil(#[from] AnvilError),
+    #[error(transparent)]
+    Embedded(#[from] sublet_embedded::Error),
     #[error(transparent)]
     Chain(#[from] ChainError),
     #[error(transparent)]
@@ -93,9 +97,9 @@ pub struct DevnetOptions {
 }
 
 /// A running network.
-pub struct Devnet {
+pub struct Devnet<C = Anvil> {
     /// The development chain.
-    pub anvil: Anvil,
+    pub chain: C,
     /// The contracts.
     pub deployment: Deployment,
     /// The transactions that made them.
@@ -113,35 +117,22 @@ pub struct Devnet {
     remains: Remains,
 }
 
-impl Devnet {
-    /// Starts the chain and deploys the contracts; no node yet.
-    pub async fn start(options: DevnetOptions) -> Result<Self, DevnetError> {
-        Self::start_on(AnvilConfig::default(), options).await
-    }
-
-    /// The same on a chain of the caller's choice.
-    pub async fn start_on(chain: AnvilConfig, options: DevnetOptions) -> Result<Self, DevnetError> {
-        let DevnetOptions { dir, binary, params } = options;
-        // From here on an error takes the directory with it.
-        let remains =
-            Remains::new(dir.clone()).map_err(|source| DevnetError::Io { path: dir.clone(), source })?;
-        // Another program, such as Hardhat's node, may not show its pending transactions.
-        let is_anvil = chain.binary.is_none();
-        let anvil = Anvil::start(chain).await?;
-        let deployer = anvil.funded_signer().await?;
-        let mut deploying = DeployOptions { params, ..DeployOptions::default() };
-        // A dozen contracts, one after the other: nobody needs to watch a block pass for each.
-        deploying.chain.send.receipt_poll = PENDING_POLL;
-        let deployed = Box::pin(deploy(anvil.url(), deployer.clone(), deploying));
-        let (deployment, deploy_reports) =
-            if is_anvil { anvil.mine_during(deployed).await? } else { deployed.await }?;
-        deployment.write(&dir.join("deployment.json"))?;
+impl<C: DevChain> Devnet<C> {
+    /// A network without nodes, on a chain on which `deployer` has just deployed the contracts.
+    async fn on(
+        chain: C,
+        deployer: PrivateKeySigner,
+        (deployment, deploy_reports): (Deployment, Vec<TxReport>),
+        binary: PathBuf,
+        remains: Remains,
+    ) -> Result<Self, DevnetError> {
+        deployment.write(&remains.dir.join("deployment.json"))?;
         // The home of whoever starts this may be on another market.
         deployment.unit().adopt();
-        let bank = Box::pin(Chain::connect(anvil.url(), deployment.clone(), deployer)).await?;
-        let rpc_url = anvil.url().to_owned();
+        let bank = Box::pin(Chain::connect(chain.url(), deployment.clone(), deployer)).await?;
+        let rpc_url = chain.url().to_owned();
         Ok(Self {
-            anvil,
+            chain,
             deployment,
             deploy_reports,
             bank,
@@ -251,7 +242,7 @@ impl Devnet {
 
     /// Gives gas money and tokens to an address.
     pub async fn fund(&self, address: Address, ctk: u128) -> Result<(), DevnetError> {
-        self.anvil.set_balance(address, GAS_MONEY_WEI).await?;
+        self.chain.give_gas(address).await?;
         if ctk > 0 {
             Box::pin(self.bank.execute(Call::Transfer { to: address, amount: ctk })).await?;
         }
@@ -268,11 +259,6 @@ impl Devnet {
         &self.remains.nodes
     }
 
-    /// A wallet with gas money and no tokens.
-    pub async fn wallet(&self) -> Result<PrivateKeySigner, DevnetError> {
-        Ok(self.anvil.funded_signer().await?)
-    }
-
     /// Stops nodes and machines, then the chain, and removes the directory. Everything is tried, whatever fails.
     pub async fn down(mut self) -> Result<(), DevnetError> {
         for node in &self.remains.nodes {
@@ -282,7 +268,7 @@ impl Devnet {
         for node in &self.remains.nodes {
             trouble.extend(node.remove_machines().await);
         }
-        self.anvil.stop().await;
+        self.chain.stop().await;
         // What the adapter could not remove is killed here; only what is there after that is left behind.
         self.remains.clear().map_err(|error| {
             trouble.push(error.to_string());

@@ -13,9 +13,8 @@ use sublet_api::types::{OffersWanted, PostOffer};
 use sublet_base::{
     home::{Home, write_atomic},
     port::free_port,
-    wall,
 };
-use sublet_chain::{Chain, HashChain, TrustCall, Version, anvil::AnvilConfig};
+use sublet_chain::{Chain, HashChain, TrustCall, Version};
 use sublet_keys::NewWallet;
 use sublet_market::{
     Resources, Traits,
@@ -23,7 +22,7 @@ use sublet_market::{
 };
 
 use super::{
-    Devnet, DevnetError, DevnetOptions, NodeProcess,
+    DevChain, Devnet, DevnetError, DevnetOptions, NodeProcess,
     market::{
         BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of,
         post_offer, relaying, storage_offer, with_slow_boots,
@@ -51,8 +50,6 @@ const HOST_PRICE: u64 = 2_500_000_000_000_000;
 const UPTIME: &str = "99.5";
 /// Seconds from a validator's stake until it can be drawn.
 const VALIDATOR_DELAY: u64 = 3 * EPOCH;
-/// Seconds between blocks once the nodes run.
-const BLOCK_TIME: u64 = 1;
 /// An offer that gossip has lost arrives with the next book sync, within a minute.
 const OFFERS_LIMIT: Duration = Duration::from_secs(150);
 const POLL: Duration = Duration::from_millis(100);
@@ -79,22 +76,22 @@ impl Member {
 
 /// Starts the chain and deploys the contracts.
 ///
-/// The chain begins [`VALIDATOR_DELAY`] in the past and mines each transaction at once. [`start_nodes`] stakes the
-/// validators and then moves it to the present, so they can be drawn at once and chain time agrees with the clock.
-pub(crate) async fn start_chain(options: DevnetOptions) -> Result<Devnet, DevnetError> {
-    let genesis = wall::unix_seconds().saturating_sub(VALIDATOR_DELAY);
-    let extra = vec!["--timestamp".into(), genesis.to_string()];
-    Devnet::start_on(AnvilConfig { block_time: None, extra, ..AnvilConfig::default() }, options).await
+/// The chain begins [`VALIDATOR_DELAY`] in the past. [`start_nodes`] stakes the validators and then moves it to the present, so
+/// they can be drawn at once and chain time agrees with the clock.
+pub(crate) async fn start_chain<C: DevChain>(options: DevnetOptions) -> Result<Devnet<C>, DevnetError> {
+    C::begin(options, VALIDATOR_DELAY).await
 }
 
 /// Starts all nodes on the chain of [`start_chain`], and returns the buyer once its book has every offer.
-pub(crate) async fn start_nodes(net: &mut Devnet, images: &Path) -> anyhow::Result<NodeProcess> {
+pub(crate) async fn start_nodes(
+    net: &mut Devnet<impl DevChain>,
+    images: &Path,
+) -> anyhow::Result<NodeProcess> {
     let members = members(net, images)?;
     for member in &members {
         Box::pin(fund(net, member)).await?;
     }
-    net.anvil.advance(VALIDATOR_DELAY).await?;
-    net.anvil.set_block_time(BLOCK_TIME).await?;
+    net.chain.catch_up(VALIDATOR_DELAY).await?;
 
     // The first node is the bootstrap peer of the others, which start concurrently.
     let (first, others) = members.split_first().context("the devnet has no nodes")?;
@@ -128,12 +125,12 @@ pub(crate) async fn start_nodes(net: &mut Devnet, images: &Path) -> anyhow::Resu
 }
 
 /// The peer id that has signed the network file, as `--publisher` takes it.
-pub(crate) fn publisher(net: &Devnet) -> anyhow::Result<String> {
+pub(crate) fn publisher(net: &Devnet<impl DevChain>) -> anyhow::Result<String> {
     Ok(NetworkFile::read(&fs::read_to_string(net.network_file())?, None)?.publisher)
 }
 
 /// The nodes in the order of the JSON field `homes`. Programs may index it, so new ones go at the end.
-fn members(net: &Devnet, images: &Path) -> anyhow::Result<Vec<Member>> {
+fn members(net: &Devnet<impl DevChain>, images: &Path) -> anyhow::Result<Vec<Member>> {
     let mut members = Vec::new();
     for seller in &SELLERS {
         let member = Member::new(seller.name, SELLER_FUNDS, Some(seller.setup(net, images)?));
@@ -166,14 +163,14 @@ fn host_offer() -> anyhow::Result<PostOffer> {
 }
 
 /// Gives a member gas and tokens, and locks its stake if it is a validator.
-async fn fund(net: &Devnet, member: &Member) -> anyhow::Result<()> {
+async fn fund(net: &Devnet<impl DevChain>, member: &Member) -> anyhow::Result<()> {
     let address = member.key.address();
     if !member.is_validator {
         return Ok(net.fund(address, member.funds).await?);
     }
     let (_, _, stake) = net.bank.validators().validator(Version::Second, address).await?;
     net.fund(address, member.funds.saturating_add(stake.saturating_to())).await?;
-    let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), member.key.clone()).await?;
+    let chain = Chain::connect(net.chain.url(), net.deployment.clone(), member.key.clone()).await?;
     let commitment =
         HashChain::new(chain.validators().beacon_secret(&member.key.clone().into(), 1).await?).commitment();
     for call in [TrustCall::ApproveStake { coins: stake }, TrustCall::JoinWith { commitment }] {
@@ -183,7 +180,11 @@ async fn fund(net: &Devnet, member: &Member) -> anyhow::Result<()> {
 }
 
 /// Makes a member's home and starts its process, which the devnet owns from then on.
-fn spawn(net: &mut Devnet, member: &Member, bootstrap: Vec<String>) -> anyhow::Result<NodeProcess> {
+fn spawn(
+    net: &mut Devnet<impl DevChain>,
+    member: &Member,
+    bootstrap: Vec<String>,
+) -> anyhow::Result<NodeProcess> {
     let home = Home::new(net.dir().join(member.name));
     let wallet = NewWallet::Key { key: Some(member.key.clone()), passphrase: None };
     init(&home, &Setup { provider: member.provider.clone(), wallet, ..net.setup(bootstrap) })?;

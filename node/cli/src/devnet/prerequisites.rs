@@ -1,4 +1,4 @@
-//! What `sublet devnet` needs of its host: anvil, QEMU, an ssh client and the guest image.
+//! What `sublet devnet` needs of its host: QEMU, an ssh client, the guest image, and anvil if it is to run on that.
 
 use std::path::Path;
 
@@ -13,8 +13,9 @@ const PROGRAMS: [(&str, &str); 3] =
     [("qemu-system-x86_64", "qemu-system-x86"), ("qemu-img", "qemu-utils"), ("ssh", "openssh-client")];
 
 /// Fails with one message that names every missing program and how to install it.
-pub(crate) fn check_programs() -> anyhow::Result<()> {
-    let mut problems = Vec::from_iter(find_anvil().err().map(|error| error.to_string()));
+pub(crate) fn check_programs(needs_anvil: bool) -> anyhow::Result<()> {
+    let mut problems =
+        Vec::from_iter(needs_anvil.then(find_anvil).and_then(Result::err).map(|error| error.to_string()));
     let (programs, packages): (Vec<&str>, Vec<&str>) =
         PROGRAMS.into_iter().filter(|(program, _)| on_path(program).is_none()).unzip();
     if !programs.is_empty() {

@@ -14,8 +14,9 @@ use crate::{context::Context, output::short, values};
 /// What a newcomer gets.
 pub(crate) const TOKENS: u128 = 100 * BASE_UNITS_PER_CTK;
 
-/// Get free tokens and gas money for this home's wallet, on a development chain (anvil or Hardhat's node). Needs
-/// no running node.
+/// Get free tokens and gas money for this home's wallet, on a development chain.
+///
+/// That is the chain of `sublet devnet`, anvil or Hardhat's node. A wallet gets at most 10,000 tokens in all. Needs no running node.
 #[derive(Debug, Args)]
 pub(crate) struct Faucet {
     /// Amount of tokens, for example 100.

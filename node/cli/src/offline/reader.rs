@@ -72,7 +72,7 @@ impl Context {
         if let Some(remote) = self.remote() {
             return Box::pin(node_rpc::connect(remote, chain_options())).await;
         }
-        let config = Config::load(&self.home)?;
+        let config = self.joined_config()?;
         Ok(connect_chain(&self.home, &config, sublet_keys::throwaway()?.into(), chain_options()).await?)
     }
 
@@ -127,7 +127,16 @@ impl Context {
         if let Some(remote) = self.remote() {
             return Ok(Deployment::read(&Contexts::deployment_file(&remote.folder))?);
         }
-        Ok(Deployment::read(&Config::load(&self.home)?.chain.deployment)?)
+        Ok(Deployment::read(&self.joined_config()?.chain.deployment)?)
+    }
+
+    /// The home's configuration, unless the home is for a private market that has not admitted it.
+    fn joined_config(&self) -> anyhow::Result<Config> {
+        let config = Config::load(&self.home)?;
+        if config.chain.is_embedded() && !sublet_embedded::Files::of(&self.home).has_joined() {
+            return Err(sublet_embedded::Error::NotJoined.into());
+        }
+        Ok(config)
     }
 
     /// Whether the node is set up to run an application's workers.

@@ -198,7 +198,8 @@ impl Up {
     }
 }
 
-/// On a development chain, fills a wallet that has no gas or fewer tokens than are `needed`. Returns whether it has.
+/// On a development chain, fills a wallet that has no gas or fewer tokens than are `needed`. Returns whether it may have
+/// changed.
 pub(super) async fn use_faucet(context: &Context, wallet: &Wallet, needed: u128) -> anyhow::Result<bool> {
     if (wallet.gas_wei.0 > 0 && wallet.wallet.0 >= needed) || context.is_private() {
         return Ok(false);
@@ -206,6 +207,16 @@ pub(super) async fn use_faucet(context: &Context, wallet: &Wallet, needed: u128)
     match faucet::fill(context, needed.max(faucet::TOKENS)).await {
         Ok(_) => Ok(true),
         Err(error) if matches!(error.downcast_ref(), Some(ChainError::NotADevnet { .. })) => Ok(false),
+        // It has got gas, and what it lacks of the tokens is said by who needs them.
+        Err(error)
+            if matches!(
+                error.downcast_ref(),
+                Some(ChainError::NoFaucet { .. } | ChainError::FaucetLimit { .. })
+            ) =>
+        {
+            note!("warning: {error}");
+            Ok(true)
+        }
         Err(error) => Err(error),
     }
 }

@@ -53,7 +53,7 @@ fn refusal(error: Error) -> ApiError {
 }
 
 fn credit_of(asked: MemberCredit) -> Credit {
-    if asked.monthly { Credit::monthly(asked.amount.0) } else { Credit::once(asked.amount.0) }
+    Credit::new(asked.amount.0, asked.monthly)
 }
 
 fn open_invitation(name: &str, credit: Credit, expires_at: u64) -> OpenInvitation {

@@ -61,7 +61,7 @@ impl<'a, 'table> Builder<'a, 'table> {
             return Err(Error::Refused("exceeds block gas limit".to_owned()));
         }
         let state = State { history: self.history(), codes: self.codes, block: self.at.number };
-        let done = evm::execute(&state, self.charter, self.at, evm::env_of(tx))?;
+        let done = evm::execute(&state, self.charter, self.at, evm::env_of(tx, self.charter)?)?;
         self.state_root = state.changes(done.state)?.write(self.table, self.state_root)?;
         let is_success = done.result.is_success();
         let gas_used = done.result.tx_gas_used();
@@ -106,7 +106,7 @@ impl<'a, 'table> Builder<'a, 'table> {
             outcome.gas_used = last.cumulative_gas;
             put(self.table, Key::Outcome(number), &alloy_rlp::encode(outcome))?;
         }
-        let hash = outcome.header(self.at, self.charter.founder, bloom_of(&self.done)).hash_slow();
+        let hash = outcome.header(self.at, self.charter, bloom_of(&self.done)).hash_slow();
         put(
             self.table,
             Key::Seal(number),

@@ -24,7 +24,9 @@ pub(super) fn block(reader: &Reader<'_>, params: &Params) -> Result<Value, Failu
     let (inner, all) = reader.history.header(number)?;
     let size = alloy_rlp::Encodable::length(&inner) + all.iter().map(|one| one.raw.len()).sum::<usize>();
     let transactions = if params.at::<Option<bool>>(1)? == Some(true) {
-        BlockTransactions::Full(all.iter().map(|one| transaction_of(one, &seal)).collect::<Result<_, _>>()?)
+        BlockTransactions::Full(
+            all.iter().map(|one| transaction_of(reader, one, &seal)).collect::<Result<_, _>>()?,
+        )
     } else {
         BlockTransactions::Hashes(all.iter().map(|one| one.hash).collect())
     };
@@ -41,20 +43,20 @@ pub(super) fn receipts(reader: &Reader<'_>, params: &Params) -> Result<Value, Fa
     let Some(number) = reader.number(params.at(0)?)? else { return Ok(Value::Null) };
     let seal = reader.history.known_seal(number)?;
     let all = reader.history.transactions(number)?;
-    Ok(json!(all.iter().map(|one| receipt_of(one, &seal)).collect::<Result<Vec<_>, _>>()?))
+    Ok(json!(all.iter().map(|one| receipt_of(reader, one, &seal)).collect::<Result<Vec<_>, _>>()?))
 }
 
 pub(super) fn transaction(reader: &Reader<'_>, params: &Params) -> Result<Value, Failure> {
     let Some(found) = reader.history.transaction(params.at(0)?)? else { return Ok(Value::Null) };
-    Ok(json!(transaction_of(&found, &reader.history.known_seal(found.block)?)?))
+    Ok(json!(transaction_of(reader, &found, &reader.history.known_seal(found.block)?)?))
 }
 
 pub(super) fn receipt(reader: &Reader<'_>, params: &Params) -> Result<Value, Failure> {
     let Some(found) = reader.history.transaction(params.at(0)?)? else { return Ok(Value::Null) };
-    Ok(json!(receipt_of(&found, &reader.history.known_seal(found.block)?)?))
+    Ok(json!(receipt_of(reader, &found, &reader.history.known_seal(found.block)?)?))
 }
 
-/// All fees are zero.
+/// The base fee never changes, and there are no tips.
 pub(super) fn fee_history(reader: &Reader<'_>, params: &Params) -> Result<Value, Failure> {
     let newest = reader.known_number(params.at::<BlockId>(1)?)?;
     let count = params.at::<U64>(0)?.to::<u64>().min(MAX_FEE_BLOCKS).min(newest + 1);
@@ -66,7 +68,7 @@ pub(super) fn fee_history(reader: &Reader<'_>, params: &Params) -> Result<Value,
         gas_used_ratio.push(if at == number { outcome.gas_used as f64 / GAS_LIMIT as f64 } else { 0.0 });
     }
     Ok(json!(FeeHistory {
-        base_fee_per_gas: vec![0; gas_used_ratio.len() + 1],
+        base_fee_per_gas: vec![reader.gas_price(); gas_used_ratio.len() + 1],
         reward: (percentiles > 0).then(|| vec![vec![0; percentiles]; gas_used_ratio.len()]),
         gas_used_ratio,
         oldest_block,
@@ -74,18 +76,18 @@ pub(super) fn fee_history(reader: &Reader<'_>, params: &Params) -> Result<Value,
     }))
 }
 
-fn transaction_of(one: &Executed, seal: &Seal) -> Result<Transaction, Error> {
+fn transaction_of(reader: &Reader<'_>, one: &Executed, seal: &Seal) -> Result<Transaction, Error> {
     Ok(Transaction {
         inner: Recovered::new_unchecked(one.envelope()?, one.from),
         block_hash: Some(seal.hash),
         block_number: Some(one.block),
         block_timestamp: Some(seal.timestamp),
         transaction_index: Some(one.index),
-        effective_gas_price: Some(0),
+        effective_gas_price: Some(reader.gas_price()),
     })
 }
 
-fn receipt_of(one: &Executed, seal: &Seal) -> Result<TransactionReceipt, Error> {
+fn receipt_of(reader: &Reader<'_>, one: &Executed, seal: &Seal) -> Result<TransactionReceipt, Error> {
     let envelope = one.envelope()?;
     let mut index = one.first_log;
     let inner = one.receipt(&envelope).map_logs(|log| {
@@ -99,7 +101,7 @@ fn receipt_of(one: &Executed, seal: &Seal) -> Result<TransactionReceipt, Error> 
         block_hash: Some(seal.hash),
         block_number: Some(one.block),
         gas_used: one.gas_used,
-        effective_gas_price: 0,
+        effective_gas_price: reader.gas_price(),
         blob_gas_used: None,
         blob_gas_price: None,
         from: one.from,

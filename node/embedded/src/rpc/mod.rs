@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 pub use self::http::routes;
 use self::request::{Failure, Params, Reader, quantity};
-use crate::{Error, Replica, Sequencer, Transaction, error::blocking};
+use crate::{Error, Replica, Sequencer, Transaction, development::Faucet, error::blocking};
 
 /// Requests in one batch.
 const MAX_BATCH: usize = 100;
@@ -50,13 +50,19 @@ pub struct Rpc {
     replica: Arc<Replica>,
     submit: Arc<dyn Submit>,
     reads: Arc<Semaphore>,
+    faucet: Option<Arc<Faucet>>,
 }
 
 impl Rpc {
     /// An endpoint that reads `replica`.
     #[must_use]
     pub fn new(replica: Arc<Replica>, submit: Arc<dyn Submit>) -> Self {
-        Self { replica, submit, reads: Arc::new(Semaphore::new(MAX_READS)) }
+        Self { replica, submit, reads: Arc::new(Semaphore::new(MAX_READS)), faucet: None }
+    }
+
+    /// The endpoint of a development chain.
+    pub(crate) fn with_faucet(self, faucet: Arc<Faucet>) -> Self {
+        Self { faucet: Some(faucet), ..self }
     }
 
     /// The response to a request or a batch.
@@ -97,7 +103,11 @@ impl Rpc {
 
     async fn answer(&self, method: String, params: Params) -> Result<Value, Failure> {
         let chain_id = self.replica.charter().chain_id;
+        let faucet = || self.faucet.as_ref().ok_or_else(|| Failure::no_method(&method));
         Ok(match method.as_str() {
+            "web3_clientVersion" if self.faucet.is_some() => {
+                concat!("sublet-devnet/", env!("CARGO_PKG_VERSION")).into()
+            }
             "web3_clientVersion" => concat!("sublet/", env!("CARGO_PKG_VERSION")).into(),
             "net_version" => chain_id.to_string().into(),
             "net_listening" => true.into(),
@@ -105,7 +115,12 @@ impl Rpc {
             "eth_syncing" => false.into(),
             "eth_accounts" => json!([]),
             "eth_blockNumber" => quantity(self.replica.tip().head.number),
-            "eth_gasPrice" | "eth_maxPriorityFeePerGas" => quantity(0),
+            "eth_gasPrice" => quantity(self.replica.charter().gas_price()),
+            "eth_maxPriorityFeePerGas" => quantity(0),
+            "sublet_giveGas" => json!(faucet()?.give_gas(params.at(0)?, params.at(1)?).await?),
+            "sublet_giveTokens" => {
+                json!(faucet()?.give_tokens(params.at(0)?, params.at(1)?, params.at(2)?).await?)
+            }
             "eth_sendRawTransaction" => json!(self.send(params.at(0)?).await?),
             _ => {
                 let _turn = self.reads.acquire().await.map_err(|_| Error::Stopping)?;

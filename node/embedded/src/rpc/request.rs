@@ -93,6 +93,10 @@ impl<'a> Reader<'a> {
         Ok(Self { replica, history, head: history.head()? })
     }
 
+    pub(super) fn gas_price(&self) -> u128 {
+        self.history.charter.gas_price().into()
+    }
+
     /// The height of a block, if the copy has it. Every block is final, and none is pending.
     pub(super) fn number(&self, block: BlockId) -> Result<Option<u64>, Error> {
         Ok(match block {

@@ -6,6 +6,7 @@
 mod anvil;
 mod copies;
 #[cfg(target_os = "linux")]
+mod development;
 mod durability;
 mod members;
 mod rpc;

@@ -24,7 +24,8 @@ async fn no_method_moves_the_clock_signs_or_impersonates() {
     let dir = tempfile::tempdir().unwrap();
     let rpc = reader(&open(&dir.path().join("chain")));
     let methods = "evm_mine evm_increaseTime evm_setNextBlockTimestamp evm_revert anvil_setBalance anvil_setCode \
-        anvil_impersonateAccount hardhat_impersonateAccount eth_sendTransaction eth_sign personal_sign debug_setHead";
+        anvil_impersonateAccount hardhat_impersonateAccount eth_sendTransaction eth_sign personal_sign debug_setHead \
+        sublet_giveGas sublet_giveTokens";
     for method in methods.split_whitespace() {
         assert_eq!(respond(&rpc, method, json!([])).await["error"]["code"], -32_601, "{method}");
     }

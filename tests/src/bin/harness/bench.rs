@@ -19,7 +19,7 @@ use sublet_tests::{
     infra, ingress, job_costs, machine_network,
     network::{Ended, with_network},
     outside::on_host,
-    propagation, raise_descriptors,
+    propagation, raise_descriptors, settlements,
     shaper::Shape,
     sizes, start,
     story::say,
@@ -70,6 +70,7 @@ enum Part {
     Jobs,
     Guest,
     Network,
+    Settlements,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
@@ -110,6 +111,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
     if arguments.only == Some(Part::Sizes) {
         say("units that have all that is offered, tried again and again…")?;
         write_report("sizes", &sizes::measure().await?)?;
+    }
+    if arguments.only == Some(Part::Settlements) {
+        Box::pin(settlements::measure()).await?;
     }
     match arguments.only {
         Some(Part::Archive) => return Box::pin(with_network("archive", &mut archive::Bench)).await,

@@ -5,7 +5,7 @@ use std::{os::unix::process::CommandExt as _, path::PathBuf, process::ExitCode};
 use anyhow::Context as _;
 use clap::Args;
 use sublet::{
-    devnet::{DEVNET_PARAMS, Devnet, DevnetOptions},
+    devnet::{DEVNET_PARAMS, DevChain as _, Development, Devnet, DevnetOptions},
     offline::how_to_play,
 };
 use sublet_api::types::ConsoleLink;
@@ -80,14 +80,14 @@ struct OneTrade {
     kept: bool,
 }
 
-impl Tale for OneTrade {
-    async fn start(&mut self, options: DevnetOptions) -> anyhow::Result<Devnet> {
+impl Tale<Development> for OneTrade {
+    async fn start(&mut self, options: DevnetOptions) -> anyhow::Result<Devnet<Development>> {
         self.story
             .step("a development chain comes up and the contracts are deployed", bring_chain(options))
             .await
     }
 
-    async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
+    async fn tell(&mut self, net: &mut Devnet<Development>) -> anyhow::Result<()> {
         if let Some(homes) = &self.homes {
             homes.settle(net)?;
             say(
@@ -111,7 +111,7 @@ impl Tale for OneTrade {
         Ok(())
     }
 
-    fn close(&mut self, net: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
+    fn close(&mut self, net: &Devnet<Development>, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
         let verdict = match &told {
             Ok(Ended::Interrupted) if !self.kept => return told,
             Ok(_) => "ok",
@@ -126,11 +126,11 @@ impl Tale for OneTrade {
     }
 }
 
-async fn bring_chain(options: DevnetOptions) -> anyhow::Result<(Devnet, Vec<String>)> {
-    let net = Devnet::start(options).await?;
+async fn bring_chain(options: DevnetOptions) -> anyhow::Result<(Devnet<Development>, Vec<String>)> {
+    let net = Development::begin(options, 0).await?;
     let gas: u64 = net.deploy_reports.iter().map(|report| report.gas_used).sum();
     let said = vec![
-        format!("anvil pid {}, chain {}, a block a second", net.anvil.pid(), net.deployment.chain_id),
+        format!("the embedded chain {} at {}", net.deployment.chain_id, net.chain.url()),
         format!("CloudToken {}", net.deployment.token),
         format!("Market     {}  (gas for all contracts {gas})", net.deployment.market),
         format!(

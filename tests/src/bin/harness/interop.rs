@@ -121,7 +121,7 @@ async fn foreign_peer(net: &Devnet, seller: &NodeProcess) -> anyhow::Result<Comm
     command
         .arg(dir.join("interop.js"))
         .arg(status.listen.first().context("the node listens")?)
-        .arg(net.anvil.url())
+        .arg(net.chain.url())
         .arg(net.dir().join("deployment.json"))
         .arg(reports.join("interop.json"))
         .env("ACCOUNT_KEY", hex::encode_prefixed(account.to_bytes()))

@@ -47,7 +47,7 @@ impl Silent {
         let signer = net.wallet().await?;
         let address = signer.address();
         net.fund(address, FUNDS).await?;
-        let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), signer.clone()).await?;
+        let chain = Chain::connect(net.chain.url(), net.deployment.clone(), signer.clone()).await?;
         chain.execute(Call::Approve { amount: FUNDS }).await?;
         chain.execute(Call::Deposit { amount: FUNDS }).await?;
         let mut config = P2pConfig::new(Keypair::generate_ed25519(), net.deployment.domain());

@@ -186,7 +186,7 @@ impl Stage<'_> {
             let address = address?;
             owed += self.net.bank.maker(address).await?.free;
         }
-        let bucket = Market::new(market, self.net.anvil.provider()).burnBucket().call().await?;
+        let bucket = Market::new(market, self.net.chain.provider()).burnBucket().call().await?;
         owed += bucket.payouts + bucket.fees;
         let there = self.net.bank.balances(market).await?.wallet;
         ensure!(there == owed, "the Market has {there} base units and owes {owed}");

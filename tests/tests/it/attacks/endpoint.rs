@@ -47,8 +47,8 @@ mod long_suite {
         let (_dir, mut net) = devnet().await;
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
-        let honest = RpcProxy::start(net.anvil.url()).await.unwrap();
-        let liar = RpcProxy::start(net.anvil.url()).await.unwrap();
+        let honest = RpcProxy::start(net.chain.url()).await.unwrap();
+        let liar = RpcProxy::start(net.chain.url()).await.unwrap();
         net.rpc_url = honest.url().to_owned();
         let name = SELLERS[2].name;
         add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();

@@ -76,7 +76,7 @@ async fn received(victim: &NodeProcess) -> u64 {
 #[tokio::test]
 async fn a_flood_of_throw_away_keys_costs_few_questions_and_keeps_nobody_out() {
     let (_dir, mut net) = devnet().await;
-    let proxy = RpcProxy::start(net.anvil.url()).await.unwrap();
+    let proxy = RpcProxy::start(net.chain.url()).await.unwrap();
     net.rpc_url = proxy.url().to_owned();
     let victim = net.add_node("victim", 0, None).await.unwrap();
     let (honest, _) = trader(&net).await;

@@ -50,7 +50,7 @@ async fn trade_without_gas(net: &mut Devnet) -> (u64, u64) {
     told(&seller, &["offer", "post", "--memory", "256MiB", "--disk", "1GiB", "--price", "9/h"]).await;
     let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
     let (address, client) = (buyer.address().unwrap(), buyer.client().unwrap());
-    net.anvil.set_balance(address, 0).await.unwrap();
+    net.chain.set_balance(address, 0).await.unwrap();
     until("the buyer meets no relayer", SOON, async || Ok(client.relay_fee().await.ok())).await.unwrap();
     let deposit = told(&buyer, &["wallet", "deposit", "10"]).await;
     until_offers(&buyer, 1).await;
@@ -68,7 +68,7 @@ async fn trade_without_gas(net: &mut Devnet) -> (u64, u64) {
     let withdrawal = told(&buyer, &["wallet", "withdraw", "--all"]).await;
     let has = net.bank.balances(address).await.unwrap();
     assert!(has.free == 0 && has.wallet > BUYER_FUNDS / 10 * 9, "{has:?}");
-    assert_eq!(net.anvil.provider().get_transaction_count(address).await.unwrap(), 0);
+    assert_eq!(net.chain.provider().get_transaction_count(address).await.unwrap(), 0);
     (gas_used(&deposit), gas_used(&withdrawal))
 }
 

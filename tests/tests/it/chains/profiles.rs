@@ -49,32 +49,32 @@ impl Market {
             DevnetOptions { dir: dir.path().join("net"), binary: binary.clone(), params: DEVNET_PARAMS };
         let mut net = Devnet::start_on(chain, options).await.unwrap();
 
-        let (deployer, proxy) = (net.wallet().await.unwrap(), endpoint(&net.anvil, quirks).await);
+        let (deployer, proxy) = (net.wallet().await.unwrap(), endpoint(&net.chain, quirks).await);
         // A node that lags must know of the deployer's funds too.
-        net.anvil.mine(2).await.unwrap();
+        net.chain.mine(2).await.unwrap();
         let (key, out) = (key_file(dir.path(), &deployer), dir.path().join("deployment.json"));
         let args =
             ["chain", "deploy", "--rpc-url", proxy.url(), "--key", &key, "--out", out.to_str().unwrap()];
-        net.anvil.mine_during(succeed(&binary, dir.path(), &args)).await.unwrap().unwrap();
+        net.chain.mine_during(succeed(&binary, dir.path(), &args)).await.unwrap().unwrap();
         net.deployment = Deployment::read(&out).unwrap();
-        net.bank = Chain::connect(net.anvil.url(), net.deployment.clone(), deployer).await.unwrap();
-        net.anvil.mine(320).await.unwrap();
-        net.anvil.advance(wall::unix_seconds() - net.bank.head().await.unwrap().timestamp).await.unwrap();
+        net.bank = Chain::connect(net.chain.url(), net.deployment.clone(), deployer).await.unwrap();
+        net.chain.mine(320).await.unwrap();
+        net.chain.advance(wall::unix_seconds() - net.bank.head().await.unwrap().timestamp).await.unwrap();
         Self { net, quirks, is_gas_free, _dir: dir }
     }
 
     /// A node with the default settings and an endpoint of its own.
     async fn join(&mut self, name: &str, funds: u128) -> (NodeProcess, RpcProxy) {
-        let proxy = endpoint(&self.net.anvil, &[]).await;
+        let proxy = endpoint(&self.net.chain, &[]).await;
         self.net.rpc_url = proxy.url().into();
         let node = self.net.add_node(name, funds, (name == "seller").then(|| host(1, 512, 4))).await.unwrap();
         node.stop(SOON).await;
         std::fs::remove_file(node.home().store()).unwrap();
         if self.is_gas_free {
-            self.net.anvil.set_balance(node.address().unwrap(), 0).await.unwrap();
+            self.net.chain.set_balance(node.address().unwrap(), 0).await.unwrap();
         }
         // A node that lags must know of the new account's funds too.
-        self.net.anvil.mine(2).await.unwrap();
+        self.net.chain.mine(2).await.unwrap();
         proxy.set(Fault::Quirks(self.quirks)).await.unwrap();
         let defaults = |text: String| {
             let is_tuned = |line: &&str| line.starts_with("poll =") || line.starts_with("confirmations =");

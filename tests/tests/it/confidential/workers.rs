@@ -175,7 +175,7 @@ mod confidential_suite {
             .await
             .unwrap();
         until_status(&ada, "0 of the 1 shares").await;
-        vault.net.anvil.advance(900).await.unwrap();
+        vault.net.chain.advance(900).await.unwrap();
         until_status(&ada, "takes no slots for a few epochs").await;
         reconfigured(&mut vault.net, "holder0", |text| text).await;
         until_booted(&vault, &ada, 2, sum).await;

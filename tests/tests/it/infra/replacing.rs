@@ -31,7 +31,7 @@ async fn refused(node: &NodeProcess, args: &[&str], words: &str) {
 #[tokio::test]
 async fn faults_are_named_and_a_member_switches_only_when_nothing_is_left_in_the_old_contracts() {
     let (dir, mut net) = devnet().await;
-    let (url, key) = (net.anvil.url().to_owned(), net.wallet().await.unwrap());
+    let (url, key) = (net.chain.url().to_owned(), net.wallet().await.unwrap());
     Box::pin(deploy_released(&url, key, ChainOptions::default(), &mut net.deployment)).await.unwrap();
     let ada = net.add_node("ada", 10 * BASE_UNITS_PER_CTK, None).await.unwrap();
     let shop = told(&ada, &["infra", "create", &write(dir.path(), &document(1, "1h"))]).await;
@@ -84,7 +84,7 @@ async fn faults_are_named_and_a_member_switches_only_when_nothing_is_left_in_the
 #[tokio::test]
 async fn an_offer_and_a_bid_with_the_old_arbiter_hold_a_switch_back() {
     let (dir, mut net) = devnet().await;
-    let (url, key) = (net.anvil.url().to_owned(), net.wallet().await.unwrap());
+    let (url, key) = (net.chain.url().to_owned(), net.wallet().await.unwrap());
     Box::pin(deploy_released(&url, key, ChainOptions::default(), &mut net.deployment)).await.unwrap();
     let ada = net.add_node("ada", 50 * BASE_UNITS_PER_CTK, Some(host(1, 512, 4))).await.unwrap();
     deposit(&ada, 50 * BASE_UNITS_PER_CTK).await.unwrap();

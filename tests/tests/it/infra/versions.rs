@@ -26,11 +26,11 @@ async fn extend(net: &Devnet, node: &NodeProcess) -> Chain {
     node.stop(SOON).await;
     let file = node.home().path().join("deployment.json");
     for command in ["extend", "verify"] {
-        told(node, &["chain", command, "--rpc-url", net.anvil.url(), "--deployment", file.to_str().unwrap()])
+        told(node, &["chain", command, "--rpc-url", net.chain.url(), "--deployment", file.to_str().unwrap()])
             .await;
     }
     let deployment = Deployment::read(&file).unwrap();
-    Chain::connect(net.anvil.url(), deployment, net.wallet().await.unwrap()).await.unwrap()
+    Chain::connect(net.chain.url(), deployment, net.wallet().await.unwrap()).await.unwrap()
 }
 
 #[tokio::test]
@@ -96,7 +96,7 @@ async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_wi
     }
     wait(&net, 3_600).await;
     let chain =
-        Chain::connect(net.anvil.url(), net.deployment.clone(), net.wallet().await.unwrap()).await.unwrap();
+        Chain::connect(net.chain.url(), net.deployment.clone(), net.wallet().await.unwrap()).await.unwrap();
     let application = chain.infra().application(shop.parse().unwrap()).await.unwrap();
     application.send(Contract::closeEpochCall {}).await.unwrap();
     application.send(Contract::openEpochCall { header: Bytes::new() }).await.unwrap();
@@ -138,7 +138,7 @@ mod long_suite {
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
         let terms = SlaTerms::default();
-        let first = Chain::connect(net.anvil.url(), net.deployment.clone(), net.wallet().await.unwrap())
+        let first = Chain::connect(net.chain.url(), net.deployment.clone(), net.wallet().await.unwrap())
             .await
             .unwrap();
         first.execute(Version::First.call(TrustCall::Offer { terms })).await.unwrap();

@@ -81,7 +81,7 @@ async fn claimed_in(node: &NodeProcess, id: B256) -> BTreeSet<B256> {
 
 /// How many transactions a key has sent.
 async fn nonce(net: &Devnet, key: Address) -> u64 {
-    net.anvil.provider().get_transaction_count(key).await.unwrap()
+    net.chain.provider().get_transaction_count(key).await.unwrap()
 }
 
 /// Waits until the node's clock says that a lease has run for so long.
@@ -96,7 +96,7 @@ async fn until_metered(node: &NodeProcess, id: B256, seconds: u64) {
 /// Moves the chain's time to where a lease has run for so long.
 async fn run_to(net: &Devnet, node: &NodeProcess, id: B256, seconds: u64) {
     let now = lease(node, id).await.metered_seconds;
-    net.anvil.advance(seconds.saturating_sub(now)).await.unwrap();
+    net.chain.advance(seconds.saturating_sub(now)).await.unwrap();
     until_metered(node, id, seconds).await;
 }
 
@@ -131,7 +131,7 @@ async fn claims_are_worth_their_gas_made_together_and_not_tried_without_end() {
     // It has no gas money: it cannot claim, and tries less and less often.
     let wallet = seller.address().unwrap();
     let sent = nonce(&net, wallet).await;
-    net.anvil.set_balance(wallet, 0).await.unwrap();
+    net.chain.set_balance(wallet, 0).await.unwrap();
     run_to(&net, &seller, first, hold + 400).await;
     let began = Instant::now();
     until("it has tried", SOON, async || Ok((claims(home, false).await > 0.0).then_some(()))).await.unwrap();

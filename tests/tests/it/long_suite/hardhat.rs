@@ -31,13 +31,13 @@ async fn a_deployment_and_a_trade_on_hardhats_node() {
         params: DEVNET_PARAMS,
     };
     let mut net = Devnet::start_on(hardhat(), options).await.unwrap();
-    let version = net.anvil.provider().get_client_version().await.unwrap();
+    let version = net.chain.provider().get_client_version().await.unwrap();
     assert!(version.starts_with("HardhatNetwork/"), "{version}");
 
     add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
     let buyer = net.add_node("buyer", 0, None).await.unwrap();
     let deployment = net.dir().join("deployment.json");
-    let rpc = net.anvil.url();
+    let rpc = net.chain.url();
     let verify = ["chain", "verify", "--rpc-url", rpc, "--deployment", deployment.to_str().unwrap()];
     let verified = ask(&buyer, &verify).await;
     assert_eq!(verified.code, Some(0), "{verified:?}");

@@ -62,7 +62,7 @@ async fn a_lease_gets_more_time_by_hand_and_then_by_itself_until_the_budget_is_s
     let near_the_end = async || {
         let end = lease(&buyer, &id).await.funded_until;
         let now = buyer.status().await.unwrap().chain_time;
-        net.anvil.advance(end - LEFT - now).await.unwrap();
+        net.chain.advance(end - LEFT - now).await.unwrap();
     };
     near_the_end().await;
     let bought = |seconds: u64| {

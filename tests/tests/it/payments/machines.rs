@@ -47,7 +47,7 @@ async fn a_wallet_without_gas_deposits_usdc_and_withdraws_it() {
     let (_dir, mut net) = usdc_devnet(Duration::from_millis(250)).await;
     net.add_node("hub", 0, None).await.unwrap();
     let buyer = net.add_node("buyer", 10 * TOKEN, None).await.unwrap();
-    net.anvil.set_balance(buyer.address().unwrap(), 0).await.unwrap();
+    net.chain.set_balance(buyer.address().unwrap(), 0).await.unwrap();
     let alone = ask(&buyer, &["wallet", "deposit", "10"]).await;
     assert!(alone.stderr.contains("no peer relays a deposit"), "{}", alone.stderr);
 
@@ -106,7 +106,7 @@ async fn a_newcomer_with_a_voucher_rents_an_interruptible_machine_and_is_told_be
     let more = sublet(binary, &home, &["top-up", "spot", "--for", "1m"]).await.unwrap();
     assert!(more.stderr.contains("a top-up does not prevent that"), "{}", more.stderr);
     assert!(more.stderr.contains("ask for more time") && !more.stderr.contains("native"), "{}", more.stderr);
-    net.anvil.advance(60).await.unwrap();
+    net.chain.advance(60).await.unwrap();
     let ended = until_ended(&seller, id).await;
     assert_eq!(
         (&ended["ended"]["reason"], amount(&ended["ended"]["burned"])),

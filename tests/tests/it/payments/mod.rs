@@ -29,7 +29,7 @@ const FAKE_USDC: &str = include_str!("../../../../contracts/test/payments/FakeUs
 /// A devnet without nodes, whose market trades in a token with USDC's decimals, permits and authorizations.
 async fn usdc_devnet(block_time: Duration) -> (TempDir, Devnet) {
     let (dir, mut net) = devnet_with_blocks(block_time).await;
-    let (key, url) = (net.wallet().await.unwrap(), net.anvil.url().to_owned());
+    let (key, url) = (net.wallet().await.unwrap(), net.chain.url().to_owned());
     let code: Bytes =
         serde_json::from_value(serde_json::from_str::<Value>(FAKE_USDC).unwrap()["bytecode"].take()).unwrap();
     let deploying = async {
@@ -41,7 +41,7 @@ async fn usdc_devnet(block_time: Duration) -> (TempDir, Devnet) {
         options.chain.send.receipt_poll = Duration::from_millis(20);
         Box::pin(deploy(&url, key.clone(), options)).await.unwrap().0
     };
-    let deployment = net.anvil.mine_during(deploying).await.unwrap();
+    let deployment = net.chain.mine_during(deploying).await.unwrap();
     deployment.unit().adopt();
     net.bank = Chain::connect(&url, deployment.clone(), key).await.unwrap();
     net.deployment = deployment;
@@ -54,7 +54,7 @@ async fn make_relayer(net: &mut Devnet, name: &str) -> NodeProcess {
 
 /// Fails if the address has gas, or has ever sent a transaction.
 async fn assert_never_paid_gas(net: &Devnet, address: Address) {
-    let chain = net.anvil.provider();
+    let chain = net.chain.provider();
     let (gas, sent) =
         (chain.get_balance(address).await.unwrap(), chain.get_transaction_count(address).await.unwrap());
     assert!(gas.is_zero() && sent == 0, "{gas} wei, {sent} transactions");

@@ -54,7 +54,7 @@ async fn a_reservation_that_is_not_honoured_is_refunded_and_its_bond_is_burned()
         async || Ok(told(&holder, &["reserve", "list"]).await[0]["uses"][0]["refund_at"].as_u64());
     let (failed, ()) = tokio::join!(ask(&holder, &RENT), async {
         until("nothing is redeemed", SOON, is_waiting).await.unwrap();
-        net.anvil.advance(3_610).await.unwrap();
+        net.chain.advance(3_610).await.unwrap();
     });
     assert!(failed.code != Some(0) && failed.stderr.contains("refunded"), "{}", failed.stderr);
     let is_refunded = async || Ok((wallet(&holder).await == BUYER_FUNDS - TOKEN).then_some(()));
@@ -122,7 +122,7 @@ mod payments_suite {
         passed("`rent` redeems a reservation for a machine, and its hours are free again after the close");
 
         let days = 2 * 86_400;
-        net.anvil.advance(days).await.unwrap();
+        net.chain.advance(days).await.unwrap();
         let paid = TOKEN + TOKEN / 1_000 * 1_584;
         let is_paid = async || Ok((wallet(&seller).await == paid).then_some(()));
         until("the provider is not paid", 2 * SOON, is_paid).await.unwrap();

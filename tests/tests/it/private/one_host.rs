@@ -30,7 +30,7 @@ async fn a_market_is_founded_joined_and_left() {
         (
             "a code admits one node, which gets its credit",
             r#"invite ben --this-host --credit 30/month; join ben; join ben; as ben has_free 30
-               fails 'used, withdrawn or expired' join eve ben
+               fails 'used, withdrawn or expired' join eve ben; fails 'has not joined' as eve sublet wallet balance
                fails 'incomplete or mistyped' as eve sublet up --invite "$(head -c 50 ben.code)"
                fails 'is a member already' sublet market invite --name ben --this-host
                as ben member ada '.is_host and .is_connected'"#,

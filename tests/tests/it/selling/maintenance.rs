@@ -28,7 +28,7 @@ mod selling_suite {
     }
 
     async fn advance_to(net: &Devnet, buyer: &NodeProcess, moment: u64) {
-        net.anvil.advance(moment - chain_time(buyer).await).await.unwrap();
+        net.chain.advance(moment - chain_time(buyer).await).await.unwrap();
         let has_seen = async || Ok((chain_time(buyer).await >= moment).then_some(()));
         until("the buyer does not see the time pass", SOON, has_seen).await.unwrap();
     }

@@ -81,8 +81,7 @@ impl Create {
         if !files.has_joined() {
             let member = self.name.clone().unwrap_or_else(user_name);
             let first = (member.as_str(), identity::node(home)?, account(context).await?);
-            let MemberCredit { amount, monthly, .. } = self.credit;
-            let credit = if monthly { Credit::monthly(amount.0) } else { Credit::once(amount.0) };
+            let credit = Credit::new(self.credit.amount.0, self.credit.monthly);
             Box::pin(sublet_embedded::create(home, &self.market, first, credit)).await?;
         } else if files.charter()?.name != self.market || !files.founder_key().exists() {
             let (path, other) = (home.path().display(), files.charter()?.name);
@@ -96,14 +95,19 @@ impl Create {
         let key = files.founder_key();
         let data = json!({ "market": all.market, "home": home.path(), "founder_key": key, "member": own, "node": node });
         context.output.print(&data, |_| {
-            let own = own.map(|own| format!(", and you are its member {}", own.name)).unwrap_or_default();
+            let own = own.map(|own| {
+                let is_monthly = own.monthly.0 > 0;
+                let credit =
+                    MemberCredit::new(if is_monthly { own.monthly } else { own.granted }, is_monthly);
+                format!(", and you are its member {}, with {}", own.name, describe(credit))
+            });
             format!(
-                "the market {} runs on this host{own}, with {}\n\
+                "the market {} runs on this host{}\n\
                  keep a copy of {} elsewhere: it continues the market if this host is lost\n\
                  invite a member:  {}\n\
                  sell this host:   {}",
                 all.market,
-                describe(self.credit),
+                own.unwrap_or_default(),
                 key.display(),
                 context.command("market invite --name NAME"),
                 context.command("provide"),

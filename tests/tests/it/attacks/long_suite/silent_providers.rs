@@ -31,7 +31,7 @@ async fn keep_silent(net: &Devnet, meet: &[Multiaddr]) -> DropGuard {
     let wallet = net.wallet().await.unwrap();
     net.fund(wallet.address(), FUNDS).await.unwrap();
     let key = OrderKey::from_bytes(&wallet.to_bytes().0).unwrap();
-    let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await.unwrap();
+    let chain = Chain::connect(net.chain.url(), net.deployment.clone(), wallet).await.unwrap();
     for call in [Call::Approve { amount: FUNDS }, Call::Deposit { amount: FUNDS }] {
         chain.execute(call).await.unwrap();
     }

@@ -28,7 +28,7 @@ async fn until_condition(node: &NodeProcess, kind: &str, is_there: bool) {
 async fn a_provider_declines_bids_while_it_is_behind_and_a_buyer_gets_over_pruned_logs() {
     let (_dir, mut net) = devnet().await;
     let (sellers, buyers) =
-        (endpoint(&net.anvil, &[]).await, endpoint(&net.anvil, &[Quirk::LogsKept(150)]).await);
+        (endpoint(&net.chain, &[]).await, endpoint(&net.chain, &[Quirk::LogsKept(150)]).await);
     net.rpc_url = sellers.url().into();
     let (seller, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
     net.rpc_url = buyers.url().into();
@@ -59,7 +59,7 @@ async fn a_provider_declines_bids_while_it_is_behind_and_a_buyer_gets_over_prune
     buyer.stop(SOON).await;
     told(&seller, &["lease", "close", id, "--yes"]).await;
     let ended = until_ended(&seller, id).await;
-    net.anvil.mine(200).await.unwrap();
+    net.chain.mine(200).await.unwrap();
     let buyer = net.restart("buyer", None).unwrap();
     buyer.wait_until_up().await.unwrap();
     until_condition(&buyer, "events_missed", true).await;

@@ -79,7 +79,7 @@ async fn both_sides_sign_what_cloudwatch_has_counted() {
     let datum = [&["cloudwatch", "put-metric-data", "--dimensions", &dimension][..], &datum].concat();
     cloud.moto.aws_cli(&datum).await.unwrap();
     // Longer than it takes until a record is due.
-    cloud.net.anvil.advance(301).await.unwrap();
+    cloud.net.chain.advance(301).await.unwrap();
     let signed = until("both sides have signed", SOON, async || {
         let chain = told(&cloud.buyer, &["usage", "show", &id]).await;
         Ok((chain["records"][0]["receipt"]["dispute"] == "").then_some(chain))

@@ -63,7 +63,7 @@ async fn the_same_holds_on_a_market_with_the_first_contracts_only() {
 /// So many seconds of rent are credited. Gives the provider's record.
 async fn outage(mut stage: Stage, version: Version, credited: u64) -> Value {
     let validators = stage.add_validators(version).await;
-    stage.net.anvil.advance(3 * EPOCH).await.unwrap();
+    stage.net.chain.advance(3 * EPOCH).await.unwrap();
     let impatient = |text| text + "\n[buyer]\ngive_up_after = \"10s\"\n";
     stage.buyer = reconfigured(&mut stage.net, "buyer", impatient).await;
     told(&stage.provider, &["offer", "post", "--memory", "128MiB", "--price", "9 CTK/h", "--uptime", "99.5"])
@@ -101,7 +101,7 @@ async fn outage(mut stage: Stage, version: Version, credited: u64) -> Value {
     };
     until("the buyer does not wait for its credit", SOON, waits).await.unwrap();
     let now = bank.head().await.unwrap().timestamp;
-    stage.net.anvil.advance(ALL_HAVE_LOOKED.saturating_sub(now % EPOCH)).await.unwrap();
+    stage.net.chain.advance(ALL_HAVE_LOOKED.saturating_sub(now % EPOCH)).await.unwrap();
     assert_eq!(until_ended(&stage.buyer, &lease).await["ended"]["reason"], "rejected");
 
     let month =

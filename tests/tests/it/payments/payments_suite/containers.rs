@@ -18,7 +18,7 @@ async fn a_wallet_without_gas_deposits_usdc_runs_a_container_and_withdraws() {
     let mut market = Market::start_on(usdc_devnet(Duration::from_secs(1)), &["ada"]).await;
     make_relayer(&mut market.net, "ada").await;
     let (buyer, client) = (market.buyer.address().unwrap(), market.buyer.client().unwrap());
-    market.net.anvil.set_balance(buyer, 0).await.unwrap();
+    market.net.chain.set_balance(buyer, 0).await.unwrap();
     let relays = async || Ok(client.relay_fee().await.ok());
     sublet_tests::command::until("the buyer meets no relayer", crate::support::SOON, relays).await.unwrap();
     assert_eq!(market.shell("sublet run -y --rm --name job $R/busybox:1 echo hello"), "hello");

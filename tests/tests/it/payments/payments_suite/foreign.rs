@@ -16,7 +16,7 @@ async fn viem_signs_deposits_and_a_withdrawal_that_nobody_can_redirect_or_replay
     let (_dir, net) = usdc_devnet(Duration::from_millis(250)).await;
     let (owner, relayer) = (PrivateKeySigner::random(), net.wallet().await.unwrap());
     net.bank.execute(Call::Transfer { to: owner.address(), amount: 10 * TOKEN }).await.unwrap();
-    let given = json!({ "rpc": net.anvil.url(), "deployment": net.deployment, "owner": owner.to_bytes(), "relayer": relayer.to_bytes() });
+    let given = json!({ "rpc": net.chain.url(), "deployment": net.deployment, "owner": owner.to_bytes(), "relayer": relayer.to_bytes() });
     let mut node = tokio::process::Command::new("node");
     node.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/interop/gasless.js")).arg(given.to_string());
     let done = run(node).await.unwrap();
