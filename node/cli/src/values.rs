@@ -285,7 +285,7 @@ pub(crate) fn provider(text: &str) -> anyhow::Result<Address> {
 /// An address, or the name of a member of a private market.
 pub(crate) fn account(text: &str) -> anyhow::Result<Address> {
     let known = sublet_api::private_market::names::account(text).or_else(|| text.parse().ok());
-    known.context("expected an address of 40 hexadecimal digits, or in a private market a member's name")
+    known.context("expected an address of 40 hexadecimal digits, or in a private market a name from `sublet market members`")
 }
 
 /// A node by its key, or by its peer id.

@@ -138,8 +138,8 @@ impl<'a> Planned<'a> {
             EndedLease::Sent(tx) => {
                 let amounts =
                     total.as_ref().map_or_else(|| format!("see its cost and refund: {show}"), amounts);
-                let gas = Native::of(context).format(tx.fee.0);
-                format!("{name} has ended: {} in {} (gas {gas})\n{amounts}", tx.call, short(&tx.tx))
+                let gas = Native::of(context).paid(tx.fee.0);
+                format!("{name} has ended: {} in {}{gas}\n{amounts}", tx.call, short(&tx.tx))
             }
             EndedLease::Queued { .. } if !self.saved.is_empty() => {
                 format!("the node closes the lease now; see its cost and refund: {show}")

@@ -152,9 +152,12 @@ async fn carry_out(context: &Context, target: &Target, change: Move) -> anyhow::
             return "nothing to do: already in place".to_owned();
         }
         let line = |tx: &FullTransaction| {
-            let fee =
-                tx.extras.relayed.map_or_else(|| native.format(tx.fee.0), |relayed| relayed.fee.about());
-            format!("{:<11} {}  fee {fee}  block {}", tx.call, short(&tx.tx), tx.block)
+            let fee = tx
+                .extras
+                .relayed
+                .map_or_else(|| native.if_any(tx.fee.0), |relayed| Some(relayed.fee.about()));
+            let fee = fee.map(|fee| format!("  fee {fee}")).unwrap_or_default();
+            format!("{:<11} {}{fee}  block {}", tx.call, short(&tx.tx), tx.block)
         };
         done.iter().map(line).collect::<Vec<_>>().join("\n")
     })
@@ -188,7 +191,7 @@ pub(crate) async fn balance(context: &Context) -> anyhow::Result<()> {
             .row("wallet", wallet.wallet.about())
             .row("free in the Market", free(wallet))
             .rows("for validators", for_validators.map(|it| format!("{it}; back in the wallet: {back}")))
-            .row("gas", native.format(wallet.gas_wei.0))
+            .rows("gas", native.if_any(wallet.gas_wei.0))
             .row("points", wallet.points)
     })
 }

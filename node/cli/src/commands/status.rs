@@ -414,12 +414,8 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
         None => "does not trade".into(),
     };
     let money = standing.wallet.as_ref().map(|wallet| {
-        let gas = native.format(wallet.gas_wei.0);
-        format!(
-            "{} free in the Market, {} in the wallet, {gas} for gas",
-            wallet.free.about(),
-            wallet.wallet.about()
-        )
+        let gas = native.if_any(wallet.gas_wei.0).map(|gas| format!(", {gas} for gas")).unwrap_or_default();
+        format!("{} free in the Market, {} in the wallet{gas}", wallet.free.about(), wallet.wallet.about())
     });
     let machines = |side: &Side| match side.machines {
         0 => "nothing".to_owned(),

@@ -63,10 +63,10 @@ impl TopUp {
         let native = Native::of(context);
         context.output.print(&done, |tx: &Transaction| {
             format!(
-                "{} in {} (gas {}); the lease is funded until {}",
+                "{} in {}{}; the lease is funded until {}",
                 tx.call,
                 short(&tx.tx),
-                native.format(tx.fee.0),
+                native.paid(tx.fee.0),
                 time(funded_until)
             )
         })

@@ -8,6 +8,7 @@ use std::{
 use sublet_adapter::AdapterError;
 #[cfg(target_os = "linux")]
 use sublet_adapter_hypervisor::try_boot;
+use sublet_api::client::ClientError;
 use sublet_aws_settings::Sdk;
 use sublet_base::wall;
 use sublet_chain::{
@@ -33,6 +34,8 @@ use crate::{
 /// An endpoint that takes longer is no use for a trade.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const CONTRACTS: &str = "contracts";
+/// The conditions under which a member of a private market cannot trade.
+const CUT_OFF: [&str; 3] = ["market_host_away", "member_removed", "history_rewritten"];
 
 /// Look for what keeps this node from its work: clock, chain, money, ports, disk, machines (by a real boot). Exit code 4 if
 /// something does.
@@ -56,7 +59,10 @@ pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
 
 async fn of_home(context: &Context) -> anyhow::Result<Vec<Finding>> {
     let config = Config::load(&context.home)?;
-    let mut found = network_and_money(context, &config).await?;
+    let mut found = match cut_off(context).await {
+        Some(finding) => vec![finding],
+        None => network_and_money(context, &config).await?,
+    };
     found.extend(of_host(context, &config));
     found.extend(of_aws(context.sdk, &config.wallet, config.provider.as_ref()).await);
     if let Some(provider) = &config.provider {
@@ -64,6 +70,22 @@ async fn of_home(context: &Context) -> anyhow::Result<Vec<Finding>> {
         found.push(machines(context, &config, provider).await);
     }
     Ok(found)
+}
+
+/// Why a member's node has no part in its private market. Its copy of the chain still answers, so other checks would mislead.
+async fn cut_off(context: &Context) -> Option<Finding> {
+    const PART: &str = "market";
+    let client = context.running().await.ok().filter(|_| context.is_private())?;
+    match client.conditions().await {
+        Ok(all) => {
+            let found = all.into_iter().find(|it| CUT_OFF.contains(&it.kind.as_str()))?;
+            Some(Finding::of(PART, Verdict::Failed, found.what, found.remedy))
+        }
+        Err(ClientError::Refused(no)) if no.code == "chain" => {
+            Some(Finding::of(PART, Verdict::Failed, no.error, "ask the founder whether the host's node runs"))
+        }
+        Err(_) => None,
+    }
 }
 
 /// What a provider is told before it offers something.
@@ -90,10 +112,10 @@ pub(super) fn note_faults(found: &[Finding]) {
 
 async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result<Vec<Finding>> {
     let sells = config.provider.is_some();
-    let looks = endpoints(config).await?;
+    let deployment = context.deployment()?;
+    let looks = endpoints(config, &deployment).await;
     let best = looks.iter().flatten().max_by_key(|endpoint| endpoint.head.number).cloned();
     let mut found = vec![doctor::chain(&looks)];
-    let deployment = context.deployment()?;
     for (url, _) in config.chain.rpc_urls().into_iter().zip(&looks).filter(|(_, look)| look.is_ok()) {
         let probe = Box::pin(probe_endpoint(url, &deployment, ANSWER_WITHIN)).await;
         found.push(doctor::endpoint(&probe, &config.chain, deployment.chain_id));
@@ -170,10 +192,9 @@ async fn contracts(context: &Context) -> anyhow::Result<Vec<Finding>> {
 }
 
 /// All endpoints at once: one that is silent keeps the others from nothing.
-async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointStatus, ChainError>>> {
-    let deployment = Deployment::read(&config.chain.deployment)?;
-    let ask = |url| poll_endpoint(url, &deployment, ANSWER_WITHIN);
-    Ok(futures::future::join_all(config.chain.rpc_urls().into_iter().map(ask)).await)
+async fn endpoints(config: &Config, deployment: &Deployment) -> Vec<Result<EndpointStatus, ChainError>> {
+    let ask = |url| poll_endpoint(url, deployment, ANSWER_WITHIN);
+    futures::future::join_all(config.chain.rpc_urls().into_iter().map(ask)).await
 }
 
 /// The settings outside the backend for which a node needs AWS.

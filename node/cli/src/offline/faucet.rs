@@ -9,7 +9,7 @@ use sublet_daemon::config::Config;
 use sublet_market::amount::{BASE_UNITS_PER_CTK, plain};
 
 use super::unlock;
-use crate::{context::Context, output::short, values};
+use crate::{context::Context, errors::refuse, output::short, values};
 
 /// What a newcomer gets.
 pub(crate) const TOKENS: u128 = 100 * BASE_UNITS_PER_CTK;
@@ -45,6 +45,11 @@ impl Faucet {
 pub(crate) async fn fill(context: &Context, amount: u128) -> anyhow::Result<B256> {
     if let Some(remote) = context.remote() {
         return Ok(remote.client.faucet(&MoveTokens { amount: Amount(amount) }).await?.tx);
+    }
+    if context.is_private() {
+        refuse!(
+            "only development chains have a faucet: ask this market's founder for `sublet market credit`"
+        );
     }
     let config = Config::load(&context.home)?;
     let deployment = Deployment::read(&config.chain.deployment)?;

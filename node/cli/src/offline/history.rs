@@ -213,7 +213,7 @@ fn list(room: Room, all: &[Movement]) -> String {
         .column("wallet", |one| one.wallet.write(about))
         .column("market", |one| one.market.write(about))
         .optional("lease", 3, |one| or_empty(one.lease.map(|lease| room.hex(lease))))
-        .optional("with", 4, |one| or_empty(one.with.map(|with| room.hex(with))))
+        .optional("with", 1, |one| or_empty(one.with.map(|with| room.account(with))))
         .optional("transaction", 2, |one| {
             one.url.clone().filter(|_| room.is_wide()).unwrap_or(room.hex(one.tx))
         })

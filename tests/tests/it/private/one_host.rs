@@ -31,6 +31,7 @@ async fn a_market_is_founded_joined_and_left() {
             "a code admits one node, which gets its credit",
             r#"invite ben --this-host --credit 30/month; join ben; join ben; as ben has_free 30
                fails 'used, withdrawn or expired' join eve ben; fails 'has not joined' as eve sublet wallet balance
+               fails 'has not joined' as eve sublet doctor
                fails 'incomplete or mistyped' as eve sublet up --invite "$(head -c 50 ben.code)"
                fails 'is a member already' sublet market invite --name ben --this-host
                as ben member ada '.is_host and .is_connected'"#,
@@ -43,11 +44,13 @@ async fn a_market_is_founded_joined_and_left() {
         (
             "a member's transactions need no gas, and names stand for addresses",
             r#"as ben sublet wallet withdraw 5; as ben sublet wallet send ada 2 --yes
-               await shows '.wallet == "2000000000000000000"' wallet balance"#,
+               await shows '.wallet == "2000000000000000000"' wallet balance
+               sublet wallet history | grep 'received.* ben'; [[ $(sublet status) != *gas* ]]"#,
         ),
         (
             "a removed member is cut off and told so",
             "sublet market remove ben; as ben await has_condition member_removed
+             fails 'removed' as ben sublet doctor
              fails 'removed' as ben sublet wallet withdraw 1; fails 'cannot be removed' sublet market remove ada",
         ),
     ])

@@ -44,7 +44,7 @@ const CASES: &[(&str, &[(&str, &str)])] = &[
         "machines run on while the host is down, and its reboot loses nothing",
         &[
             ("ada", "sublet market credit dan 11; crash"),
-            ("cleo", "await has_condition market_host_away; fails 'cannot reach' sublet wallet withdraw 1"),
+            ("cleo", "await has_condition market_host_away; fails 'cannot reach' sublet wallet withdraw 1; fails 'cannot reach' sublet doctor"),
             ("ada", "sublet up; member dan '.granted[:3] == \"111\"'"),
             ("cleo", "await sublet wallet withdraw 1; await sublet ssh box -- grep kept /tmp/mark"),
         ],

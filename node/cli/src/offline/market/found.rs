@@ -86,6 +86,10 @@ impl Create {
         } else if files.charter()?.name != self.market || !files.founder_key().exists() {
             let (path, other) = (home.path().display(), files.charter()?.name);
             refuse!("{path} is in the market {other}: choose a new directory with --home");
+        } else {
+            note!(
+                "note: the market exists already, and stays as it is: `sublet market credit` changes a credit"
+            );
         }
         note("starting the node…");
         let node = background::start(context, &self.node, &self.wallet.passphrase, typed).await?;
