@@ -22,6 +22,9 @@ pub struct Charter {
     pub chain_id: u64,
     /// The time of block 0, Unix seconds.
     pub created_at: u64,
+    /// No file or peer can name one, so only a development chain has it.
+    #[serde(skip)]
+    gas_price: u64,
 }
 
 impl Charter {
@@ -29,17 +32,21 @@ impl Charter {
     #[must_use]
     pub fn new(name: &str, founder: Address, created_at: u64) -> Self {
         let drawn = founder.iter().take(6).fold(0, |id, byte| id << 8 | u64::from(*byte));
-        Self { name: name.to_owned(), founder, chain_id: FIRST_CHAIN_ID + drawn, created_at }
+        Self { name: name.to_owned(), founder, chain_id: FIRST_CHAIN_ID + drawn, created_at, gas_price: 0 }
     }
 
     /// The charter of a [`Development`](crate::Development) chain.
     pub(crate) fn for_development(founder: Address, created_at: u64) -> Self {
-        Self { name: "devnet".to_owned(), founder, chain_id: DEVELOPMENT_CHAIN_ID, created_at }
+        Self {
+            chain_id: DEVELOPMENT_CHAIN_ID,
+            gas_price: DEVELOPMENT_GAS_PRICE,
+            ..Self::new("devnet", founder, created_at)
+        }
     }
 
     /// The wei that a unit of gas costs in every block. A private market has no native currency.
     pub(crate) fn gas_price(&self) -> u64 {
-        if self.chain_id == DEVELOPMENT_CHAIN_ID { DEVELOPMENT_GAS_PRICE } else { 0 }
+        self.gas_price
     }
 
     /// The wei that an address has in block 0.
@@ -49,7 +56,7 @@ impl Charter {
 
     /// What block 0 names as its parent.
     pub(crate) fn digest(&self) -> B256 {
-        let Self { name, founder, chain_id, created_at } = self;
+        let Self { name, founder, chain_id, created_at, .. } = self;
         keccak256(format!("sublet chain 1\n{name}\n{founder:#x}\n{chain_id}\n{created_at}"))
     }
 }
