@@ -1,6 +1,7 @@
 //! Repeats the commands whose output a release has recorded.
 
 use serde_json::{Value, json};
+use sublet_market::speed::SPEED;
 
 use super::{
     compare::differences,
@@ -38,6 +39,12 @@ fn normalise(command: &[&str], output: &mut Value, active_lease: &str) {
             for active in entries.iter_mut().filter(|it| it["state"] == "active" || it["id"] == active_lease)
             {
                 active.as_object_mut().unwrap().retain(|name, _| !moving.contains(&name.as_str()));
+            }
+        }
+        // The running node measures its speed, and adds that to its offers.
+        ["offer", "list", ..] => {
+            for traits in output.as_array_mut().unwrap().iter_mut().map(|offer| &mut offer["traits"]) {
+                traits.as_array_mut().unwrap().retain(|it| !it.as_str().unwrap().starts_with(SPEED));
             }
         }
         // Where a task runs is not stored.
