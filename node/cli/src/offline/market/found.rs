@@ -7,7 +7,7 @@ use libp2p::Multiaddr;
 use serde_json::json;
 use sublet_api::{
     client::ClientError,
-    private_market::{MarketCode, MemberCredit, names},
+    private_market::{MarketCode, MemberCredit, MemberInfo, names},
 };
 use sublet_base::home::Home;
 use sublet_daemon::{config::Config, identity, precautions};
@@ -99,25 +99,26 @@ impl Create {
         let key = files.founder_key();
         let data = json!({ "market": all.market, "home": home.path(), "founder_key": key, "member": own, "node": node });
         context.output.print(&data, |_| {
-            let own = own.map(|own| {
-                let is_monthly = own.monthly.0 > 0;
-                let credit =
-                    MemberCredit::new(if is_monthly { own.monthly } else { own.granted }, is_monthly);
-                format!(", and you are its member {}, with {}", own.name, describe(credit))
-            });
             format!(
                 "the market {} runs on this host{}\n\
                  keep a copy of {} elsewhere: it continues the market if this host is lost\n\
                  invite a member:  {}\n\
                  sell this host:   {}",
                 all.market,
-                own.unwrap_or_default(),
+                own.map(membership).unwrap_or_default(),
                 key.display(),
                 context.command("market invite --name NAME"),
                 context.command("provide"),
             )
         })
     }
+}
+
+/// Continues the sentence on where the market runs.
+fn membership(own: &MemberInfo) -> String {
+    let is_monthly = own.monthly.0 > 0;
+    let credit = MemberCredit::new(if is_monthly { own.monthly } else { own.granted }, is_monthly);
+    format!(", and you are its member {}, with {}", own.name, describe(credit))
 }
 
 /// The user's name, if it is fit to be a member's.
