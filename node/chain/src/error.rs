@@ -9,6 +9,8 @@ use crate::gate::rules::Denial;
 
 /// The most of a server's error text that goes into a message of ours, in characters.
 pub(crate) const MAX_REASON: usize = 300;
+/// What errors call that endpoint.
+pub(crate) const EMBEDDED_LABEL: &str = "this home's node";
 
 /// An error of the chain module. Messages are one line and end with the remedy.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -420,7 +422,7 @@ pub enum ChainError {
 
 /// A private market's endpoint is the home's own node, which says the remedy itself.
 fn refusal(url: &str, method: &str, reason: &str) -> String {
-    if url == crate::rpc::EMBEDDED_LABEL {
+    if url == EMBEDDED_LABEL {
         return format!("the market's chain refused {method}: {reason}");
     }
     format!(

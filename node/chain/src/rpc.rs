@@ -39,7 +39,7 @@ pub(crate) use self::{
     logs::{Page, Start, position},
 };
 use crate::{
-    error::{ChainError, clip},
+    error::{ChainError, EMBEDDED_LABEL, clip},
     receipt::Receipt,
     throttle::Throttle,
     transport::{self, RpcTransport},
@@ -47,8 +47,6 @@ use crate::{
 
 /// In place of a URL, this and a path name the Unix socket on which a node serves its copy of a private market's chain.
 pub const EMBEDDED_SCHEME: &str = "embedded:";
-/// What errors call that endpoint.
-pub(crate) const EMBEDDED_LABEL: &str = "this home's node";
 
 /// A block, as far as the node needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,6 +26,7 @@ mod create;
 mod development;
 mod error;
 mod evm;
+mod faucet;
 mod files;
 mod founder;
 mod history;

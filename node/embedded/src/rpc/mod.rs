@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 pub use self::http::routes;
 use self::request::{Failure, Params, Reader, quantity};
-use crate::{Error, Replica, Sequencer, Transaction, development::Faucet, error::blocking};
+use crate::{Error, Replica, Sequencer, Transaction, error::blocking, faucet::Faucet};
 
 /// Requests in one batch.
 const MAX_BATCH: usize = 100;
