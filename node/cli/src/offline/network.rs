@@ -23,9 +23,10 @@ use super::{
     network_source::{self, load},
     network_update::Update,
     public_faucet::PublicFaucet,
+    reach::{reach_of_peer, reach_of_url},
     setup::Setup,
 };
-use crate::{context::Context, errors::Shown, formats::is_local, output::note, table::Facts, values};
+use crate::{context::Context, errors::Shown, output::note, table::Facts, values};
 
 /// Network files: what others join this market with.
 #[derive(Debug, Subcommand)]
@@ -214,7 +215,7 @@ impl Create {
 }
 
 fn is_local_peer(address: &str) -> bool {
-    address.parse().is_ok_and(|address| is_local(&address))
+    reach_of_peer(address) <= Reach::Host
 }
 
 /// Without the addresses that only this computer reaches, unless there are no others.
@@ -227,14 +228,7 @@ fn widest(mut addresses: Vec<String>) -> Vec<String> {
 
 /// What of a network only this computer reaches, and the remedy.
 fn local_part(network: &Network) -> Option<&'static str> {
-    let is_local_url = |url: &String| {
-        let host = url.parse::<reqwest::Url>().ok().and_then(|url| url.host_str().map(str::to_owned));
-        host.is_some_and(|host| {
-            host == "localhost"
-                || host.trim_matches(['[', ']']).parse().is_ok_and(|ip| Reach::of(ip) <= Reach::Host)
-        })
-    };
-    if network.rpc_urls.iter().all(is_local_url) {
+    if network.rpc_urls.iter().all(|url| reach_of_url(url) <= Reach::Host) {
         return Some("its chain: name another endpoint with --rpc-url");
     }
     network

@@ -1,8 +1,5 @@
 //! The RPC endpoints and peers that a rented node gets. Those of the owner's home may be of no use elsewhere, or secret.
 
-use std::net::IpAddr;
-
-use libp2p::{Multiaddr, multiaddr::Protocol};
 use reqwest::Url;
 use sublet_base::{home::Home, reach::Reach};
 use sublet_daemon::config::Config;
@@ -10,7 +7,10 @@ use sublet_daemon::config::Config;
 use super::wish::Wish;
 use crate::{
     errors::{Refused, refuse},
-    offline::network_file::NetworkFile,
+    offline::{
+        network_file::NetworkFile,
+        reach::{reach_of_peer, reach_of_url},
+    },
 };
 
 #[derive(Debug)]
@@ -82,28 +82,6 @@ impl Network {
             );
         }
         Ok(Self { rpc_urls, bootstrap, warnings })
-    }
-}
-
-fn reach_of_host(host: &str) -> Reach {
-    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        Ok(address) => Reach::of(address),
-        Err(_) if host == "localhost" || host.ends_with(".localhost") => Reach::Host,
-        Err(_) => Reach::Everywhere,
-    }
-}
-
-fn reach_of_url(url: &str) -> Reach {
-    Url::parse(url).ok().and_then(|url| url.host_str().map(reach_of_host)).unwrap_or(Reach::Nobody)
-}
-
-fn reach_of_peer(peer: &str) -> Reach {
-    let Ok(address) = peer.parse::<Multiaddr>() else { return Reach::Nobody };
-    match address.iter().next() {
-        Some(Protocol::Ip4(ip)) => Reach::of(ip.into()),
-        Some(Protocol::Ip6(ip)) => Reach::of(ip.into()),
-        Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) => reach_of_host(&name),
-        _ => Reach::Everywhere,
     }
 }
 
