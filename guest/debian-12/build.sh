@@ -26,7 +26,7 @@ TOOLS="mmdebstrap:mmdebstrap newuidmap:uidmap qemu-img:qemu-utils mkfs.ext4:e2fs
 VERSION=${SUBLET_DEBIAN_VERSION:-12}
 NAME=debian-$VERSION MIN_MEMORY_MIB=256 MIN_DISK_GIB=2
 if [ "$VERSION" = docker ]; then
-  NAME=docker VERSION=13 MIN_MEMORY_MIB=512 MIN_DISK_GIB=3 PACKAGES=$PACKAGES,docker.io,docker-cli,docker-compose,docker-buildx
+  NAME=docker VERSION=13 MIN_MEMORY_MIB=512 MIN_DISK_GIB=3 PACKAGES=$PACKAGES,docker.io,docker-cli,docker-compose,docker-buildx,crun
 fi
 case $VERSION in
   12) SUITE=bookworm RELEASED=1686355200 ;;

@@ -64,7 +64,7 @@ impl Node {
         self.call("DELETE", path, Value::Null).await
     }
 
-    async fn call(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
+    pub(crate) async fn call(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
         self.send(Request::builder(), method, path, body).await
     }
 

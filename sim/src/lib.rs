@@ -45,6 +45,7 @@ pub use self::{
         job::{Conduct, FakeJobs},
         machines::{Disk, FakeVolume, Machine, Machines},
         restic::Targets,
+        sandboxes::FakeSandboxes,
         workload::ReleaseStage,
     },
     features::{CONFIDENTIAL, credentials, ingress, key_holders, uptime},

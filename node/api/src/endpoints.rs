@@ -23,13 +23,14 @@ mod maintenance;
 mod market;
 mod money;
 mod node;
-mod parameter;
+pub(crate) mod parameter;
 mod payments;
 mod private_market;
 mod programs;
 mod proposal;
 mod rented;
 mod reservations;
+mod sandboxes;
 mod serial;
 mod uploads;
 mod volumes;
@@ -59,6 +60,7 @@ pub use self::{
     proposal::*,
     rented::*,
     reservations::*,
+    sandboxes::*,
     serial::*,
     uploads::*,
     volumes::*,
@@ -90,6 +92,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Deployments and applications", deployments::all()),
         ("Containers", workloads::all()),
         ("Functions", functions::all()),
+        ("Sandboxes", sandboxes::all()),
         ("Volumes", volumes::all()),
         ("Jobs", jobs::all()),
         ("Uploads", uploads::all()),

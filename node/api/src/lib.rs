@@ -47,6 +47,7 @@ pub mod providers;
 pub mod reach;
 pub mod rented;
 pub mod reservations;
+pub mod sandboxes;
 pub mod schema;
 pub mod speed;
 pub mod tasks;

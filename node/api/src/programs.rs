@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     client::{ApiClient, ClientError},
+    endpoints::parameter::Parameter,
     events::Events,
     types::{Amount, NewToken, Scope},
 };
@@ -110,6 +111,12 @@ impl ApiClient {
         let response =
             self.open(Method::POST, &format!("/v1/leases/{id}/exec"), |request| request.json(body)).await?;
         Ok(ExecEvents(Events::new(response)))
+    }
+
+    /// Calls [`POST /v1/sandboxes/{id}/exec`](crate::endpoints::exec_in_sandbox()).
+    pub async fn exec_in_sandbox(&self, id: &str, body: &ExecRequest) -> Result<ExecEvents, ClientError> {
+        let path = format!("/v1/sandboxes/{}/exec", Parameter::segment(&id));
+        Ok(ExecEvents(Events::new(self.open(Method::POST, &path, |request| request.json(body)).await?)))
     }
 
     /// Calls [`GET /v1/leases/{id}/file`](crate::endpoints::read_file()). The body is still to be read.

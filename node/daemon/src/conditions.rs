@@ -106,6 +106,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.extend(state.deployments.all()?.iter().filter(|it| !it.deployment.is_pool).filter_map(of_deployment));
     all.extend(state.functions.all()?.into_iter().filter_map(of_function));
+    all.extend(state.sandboxes.pool().status().ok().and_then(|it| it.problem).map(of_sandboxes));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.services.jobs.views().open()?.into_iter().filter_map(of_job));
     for (token, what) in state.services.allowances.problems() {
@@ -369,6 +370,11 @@ fn of_function(FunctionStatus { function, problem, .. }: FunctionStatus) -> Opti
         format!("the function {name}: {problem}"),
         format!("sublet function show {name}"),
     ))
+}
+
+fn of_sandboxes(problem: String) -> Condition {
+    let what = format!("the pool of sandboxes: {problem}");
+    condition(Severity::Problem, ("sandbox_problem", "sandboxes"), what, "sublet sandbox status")
 }
 
 fn of_job(JobStatus { job, problem, bucket_problem, .. }: JobStatus) -> Option<Condition> {

@@ -26,6 +26,7 @@ use sublet_workloads::{
     deployments::{Alarms, Deployments},
     functions::Functions,
     rented::Rented,
+    sandboxes::Sandboxes,
 };
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -161,6 +162,7 @@ fn assemble(
         Arc::clone(&deployments),
         home,
     );
+    let sandboxes = Sandboxes::new(Arc::clone(&buyer), Arc::clone(&deployments), home);
     let rented =
         Rented::new(buyer.clone(), services.volumes.clone(), deployments.clone(), services.jobs.clone());
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
@@ -170,6 +172,7 @@ fn assemble(
         deployments,
         workloads,
         functions,
+        sandboxes,
         rented,
         provider,
         services,
@@ -211,6 +214,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     // These rent and end machines as their work goes.
     if !buyer.is_passive() {
         tasks.spawn(Arc::clone(functions).run(stop.clone()));
+        tasks.spawn(state.sandboxes.clone().run(stop.clone()));
         tasks.spawn(Arc::clone(&services.jobs).run());
     }
     tasks.spawn(Arc::clone(&services.sponsors).run(stop.clone()));

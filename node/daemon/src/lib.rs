@@ -24,6 +24,7 @@ mod confidential;
 pub mod config;
 mod connect;
 pub mod doctor;
+mod e2b;
 pub mod engines;
 mod error;
 pub mod faucet;

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     config::Config,
+    e2b,
     error::NodeError,
     http::{self as api, ApiListeners, Routes, listener, visitors::Visitors, waiting::Memory},
     metrics::{self, Metrics},
@@ -46,6 +47,9 @@ impl Listeners {
     ) -> Result<SocketAddr, NodeError> {
         let open = metrics::http::routes(Arc::clone(metrics), state.clone(), &self.home.metrics_token()?);
         let p2p = state.core.p2p.clone();
+        if !state.buyer.is_passive() {
+            tasks.spawn(e2b::run(state.sandboxes.clone(), self.home.clone(), stop.clone()));
+        }
         let (routes, poller) = api::node_routes(state, stop)?;
         tasks.spawn(poller);
         self.spawn(Some(p2p), routes, open, metrics, tasks, stop)

@@ -11,6 +11,7 @@ use sublet_engine::Services;
 use sublet_provider::Provider;
 use sublet_workloads::{
     containers::Workloads, deployments::Deployments, functions::Functions, rented::Rented,
+    sandboxes::Sandboxes,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -29,6 +30,8 @@ pub struct ApiState {
     pub workloads: Arc<Workloads>,
     /// What keeps functions served.
     pub functions: Arc<Functions>,
+    /// What keeps the pool of sandboxes.
+    pub sandboxes: Sandboxes,
     /// What looks after the node's own machine, if it runs in one that it has rented.
     pub rented: Arc<Rented>,
     /// The provider engine, on nodes that sell.

@@ -40,6 +40,7 @@ mod ports;
 mod reason;
 mod reclaims;
 mod records;
+mod sandboxes;
 mod snapshot;
 mod speed;
 mod sublets;
@@ -86,6 +87,9 @@ pub use self::ports::{GivenTicket, OpenPorts, PublicWay, Publication};
 pub use self::reason::DeclineReason;
 pub use self::reclaims::Reclaimable;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
+pub use self::sandboxes::{
+    EndedSandbox, Sandbox, SandboxKey, SandboxLimits, SandboxPool, SandboxSettings, SandboxTemplate,
+};
 pub use self::speed::SpeedCheck;
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::tables::Tables;

@@ -90,6 +90,7 @@ impl<'a> Handovers<'a> {
         let attached = self.store().all_where(|it: &Workload| it.kind == WorkloadKind::AttachedContainer)?;
         Ok(self.store().all_where(|it: &Deployment| {
             !it.ending
+                && !it.is_sandbox_pool()
                 && it.limit.as_ref().is_none_or(|limit| limit.ends_at > now)
                 && attached.iter().all(|workload| workload.name != it.template.name)
         })?)

@@ -26,6 +26,7 @@ use super::{
     function::FakeFunction,
     guest,
     machines::{Disk, HTTP_PORT, Machine, Machines},
+    sandboxes::FakeSandboxes,
     workload::FakeWorkload,
 };
 use crate::{clock, dice, host::Host};
@@ -210,6 +211,7 @@ impl Backend for FakeBackend {
                     snapshots: Vec::new(),
                     workload: FakeWorkload::default(),
                     function: FakeFunction::default(),
+                    sandboxes: FakeSandboxes::default(),
                     volumes: [].into(),
                     key_record: None,
                 };

@@ -22,6 +22,7 @@ use tokio::io::{
 use super::{
     job_session,
     machines::{Machine, Machines},
+    sandbox_session,
     volume::FakeAgent,
     workload,
 };
@@ -82,6 +83,10 @@ async fn serve(
         let (key, boots) =
             ((machine.host.number, machine.order.lease), machine.disk.map_or(0, |disk| disk.boots));
         return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
+    }
+    if line.starts_with(sandbox_session::LOGIN) {
+        sandbox_session::serve(stream, all, (machine.host.number, machine.order.lease)).await;
+        return Ok(());
     }
     if line.contains("sublet speed test") {
         let output = test_speed(&machine, &line);

@@ -15,7 +15,9 @@ use sublet_adapter::{
 use sublet_attestation::{Sealed, SignedRecord, emulated::Platform};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
-use super::{function::FakeFunction, job::FakeJobs, restic::Targets, workload::FakeWorkload};
+use super::{
+    function::FakeFunction, job::FakeJobs, restic::Targets, sandboxes::FakeSandboxes, workload::FakeWorkload,
+};
 use crate::{
     clock,
     history::{self, short},
@@ -38,6 +40,8 @@ pub struct Disk {
     /// What a node has sent to it.
     pub workload: FakeWorkload,
     pub(crate) function: FakeFunction,
+    /// Its containers for sandboxes.
+    pub sandboxes: FakeSandboxes,
     /// By name.
     pub volumes: BTreeMap<String, FakeVolume>,
     /// Of a confidential machine.

@@ -15,6 +15,8 @@ mod migration;
 pub(crate) mod network;
 pub(crate) mod restic;
 pub(crate) mod rpc;
+mod sandbox_session;
+pub(crate) mod sandboxes;
 pub(crate) mod ssh;
 mod volume;
 pub(crate) mod workload;

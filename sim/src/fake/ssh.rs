@@ -18,7 +18,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{call, guest, job_session, machines::Machines};
+use super::{call, guest, job_session, machines::Machines, sandbox_session};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -97,7 +97,10 @@ impl Channel for FakeChannel {
         let mut client = join(input, output);
         let called = call::read(command, &mut client).await?;
         let command = called.as_deref().unwrap_or(command);
-        if command.starts_with(job_session::LOGIN) || command.contains(guest::COUNTERS) {
+        if command.starts_with(job_session::LOGIN)
+            || command.starts_with(sandbox_session::LOGIN)
+            || command.contains(guest::COUNTERS)
+        {
             self.send(command).await?;
             // The server's banner.
             while self.stream.read_u8().await? != b'\n' {}

@@ -9,6 +9,7 @@ mod jobs;
 mod payers;
 pub(crate) mod provider;
 pub(crate) mod remote;
+mod sandboxes;
 pub(crate) mod second_account;
 pub(crate) mod selfish_holder;
 pub(crate) mod shopping;

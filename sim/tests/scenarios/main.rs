@@ -37,6 +37,7 @@ mod replicas;
 mod reservations;
 mod resting;
 mod sales;
+mod sandboxes;
 mod scaling;
 mod shared_host;
 mod shared_nets;

@@ -12,7 +12,7 @@ use crate::schema;
 /// All but the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-pub(super) trait Parameter: Display {
+pub(crate) trait Parameter: Display {
     const SHAPE: Shape;
 
     /// The value as one path segment: a `/`, `?` or `#` in a name does not lead to something else.

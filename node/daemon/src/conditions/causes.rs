@@ -56,9 +56,11 @@ impl<'a> Effect<'a> {
                     Some(format!("the address {subject}")),
                 )
             }
-            "deployment_problem" | "deployment_changing" | "container_problem" | "function_problem" => {
-                (Some(Dependency::Deployment), Some(subject.clone()))
-            }
+            "deployment_problem"
+            | "deployment_changing"
+            | "container_problem"
+            | "function_problem"
+            | "sandbox_problem" => (Some(Dependency::Deployment), Some(subject.clone())),
             _ => return Ok(None),
         };
         Ok(dependency.map(|dependency| Self { condition, dependency, affected }))
@@ -227,7 +229,9 @@ fn describe(failures: &[&Failure<'_>], effects: &[&Effect<'_>]) -> Option<Cause>
         "lease_trouble" => {
             it.subject == id && first.purchase.trouble.as_ref().is_some_and(|text| !first.why.contains(text))
         }
-        "deployment_problem" | "function_problem" => !troubles.iter().any(|text| it.what.ends_with(text)),
+        "deployment_problem" | "function_problem" | "sandbox_problem" => {
+            !troubles.iter().any(|text| it.what.ends_with(text))
+        }
         _ => false,
     };
     let obstacles: Vec<&Condition> = effects.iter().map(|it| it.condition).filter(is_obstacle).collect();

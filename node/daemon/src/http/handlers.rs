@@ -23,6 +23,7 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(super::proposal::routes())
         .merge(super::rented::routes())
         .merge(super::reservations::routes())
+        .merge(super::sandboxes::routes())
         .merge(of_market())
         .merge(of_machines())
         .merge(of_leases())

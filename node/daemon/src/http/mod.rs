@@ -59,6 +59,7 @@ mod refusal;
 mod rented;
 mod reservations;
 mod routes;
+mod sandboxes;
 mod serial;
 mod store;
 mod terminal;

@@ -36,6 +36,10 @@ pub(crate) enum DeploymentError {
     #[error("{name} is a function: choose another name, or change it with `sublet function deploy`")]
     IsPool { name: String },
     #[error(
+        "sandboxes is the pool of sandboxes: choose another name, or change it with `sublet sandbox serve`"
+    )]
+    IsSandboxPool,
+    #[error(
         "{name} is stopped for a move to another node: repeat `sublet context move {name}`, or undo that with --cancel"
     )]
     Suspended { name: String },
@@ -59,25 +63,27 @@ pub(crate) enum DeploymentError {
     Stopped { host: String },
 }
 
-/// Why a budget does not suffice, with the remedy. A pool has no document that its owner could change.
+/// Why a budget does not suffice, with the remedy. A pool has no document, so its variants name a command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Shortfall {
     #[error(transparent)]
     Document(OverBudget),
-    #[error("the rest of its budget pays for no more: raise it with `sublet function set {0} --budget`")]
+    #[error("the rest of its budget pays for no more: raise it with `sublet {0} --budget`")]
     PoolTotal(String),
-    #[error(
-        "the rest of today's budget (UTC) pays for no more: raise it with `sublet function set {0} --daily-budget`"
-    )]
+    #[error("the rest of today's budget (UTC) pays for no more: raise it with `sublet {0} --daily-budget`")]
     PoolDay(String),
 }
 
 impl Shortfall {
     pub(super) fn of(deployment: &Deployment, error: OverBudget) -> Self {
+        let command = || match deployment.is_sandbox_pool() {
+            true => "sandbox set".to_owned(),
+            false => format!("function set {}", deployment.template.name),
+        };
         match error {
             _ if !deployment.is_pool => Self::Document(error),
-            OverBudget::Total { .. } => Self::PoolTotal(deployment.template.name.clone()),
-            OverBudget::Day { .. } => Self::PoolDay(deployment.template.name.clone()),
+            OverBudget::Total { .. } => Self::PoolTotal(command()),
+            OverBudget::Day { .. } => Self::PoolDay(command()),
         }
     }
 }
@@ -107,6 +113,7 @@ pub(super) enum LimitSetting {
     Workload(String),
     /// For the function of this name.
     Function(String),
+    Sandboxes,
 }
 
 impl LimitSetting {
@@ -125,6 +132,7 @@ impl LimitSetting {
             Self::Function(name) => {
                 format!("repeat the `sublet function deploy` of {name} with `--max-rate {number}/h`")
             }
+            Self::Sandboxes => format!("repeat `sublet sandbox serve` with `--max-rate {number}/h`"),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::{B256, keccak256};
 use sublet_core::EngineError;
-use sublet_infra::{Extras, Template};
+use sublet_infra::{Budget, Extras, Template};
 use sublet_market::{TradeTerms, limits::MIN_DURATION_SECONDS};
 use sublet_store::{Deployment, Wanted};
 
@@ -40,6 +40,7 @@ impl Deployments {
     /// Refuses a user's document in place of a pool's, or of one that another node may be running by now.
     pub(super) fn check_no_pool(&self, name: &str) -> Result<(), EngineError> {
         match self.buyer.core().store.get::<Deployment>(name.as_bytes())? {
+            Some(found) if found.is_sandbox_pool() => Err(DeploymentError::IsSandboxPool.into()),
             Some(found) if found.is_pool => Err(DeploymentError::IsPool { name: name.to_owned() }.into()),
             Some(found) if found.suspension.is_some() && !found.ending => {
                 Err(DeploymentError::Suspended { name: name.to_owned() }.into())
@@ -71,9 +72,10 @@ impl Deployments {
         Ok(())
     }
 
-    /// What a budget must have left for any machine on these terms, base units.
-    pub(crate) fn cost_of_shortest(&self, terms: &TradeTerms) -> u128 {
-        promise_of(self.buyer.core(), terms, MIN_DURATION_SECONDS).total()
+    /// The cost of the shortest lease on these terms in base units, if the budget cannot pay for it.
+    pub(crate) fn unaffordable(&self, terms: &TradeTerms, budget: Budget) -> Option<u128> {
+        let cost = promise_of(self.buyer.core(), terms, MIN_DURATION_SECONDS).total();
+        budget.total.into_iter().chain(budget.per_day).any(|limit| limit < cost).then_some(cost)
     }
 
     /// Ends a machine as failed: its place backs off, and prefers other providers. The fault may be its program's, so no

@@ -98,8 +98,11 @@ impl Reconciler {
             if compares && !volumes::without_last_backup(observed.core)?.contains(&seen.lease) {
                 seen.cheaper = offers::cheaper(observed, machine)?;
             }
-            // A pool's machine takes another's place only once its server has answered.
-            if observed.deployment.is_pool && seen.state == State::Up {
+            // A function's machine takes another's place only once its server has answered.
+            if observed.deployment.is_pool
+                && !observed.deployment.is_sandbox_pool()
+                && seen.state == State::Up
+            {
                 let replica = observed.core.store.get::<FunctionReplica>(seen.lease.as_slice())?;
                 if replica.is_none_or(|it| it.revision.is_none()) {
                     seen.state = State::Starting;

@@ -126,7 +126,9 @@ fn above_limit(observed: &Observed<'_>) -> Result<Option<AboveLimit>, EngineErro
         let group = deployment.template.groups.get(&bid.record.group);
         let Some((group, cheapest)) = group.zip(offers::above_limit(observed, bid)?) else { continue };
         let name = observed.name().to_owned();
-        let setting = if deployment.is_pool {
+        let setting = if deployment.is_sandbox_pool() {
+            LimitSetting::Sandboxes
+        } else if deployment.is_pool {
             LimitSetting::Function(name)
         } else if core.store.get::<Workload>(name.as_bytes())?.is_some() {
             LimitSetting::Workload(name)

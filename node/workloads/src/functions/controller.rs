@@ -12,15 +12,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{
-    Functions, Observed,
-    error::FunctionError,
-    gateway,
-    order::GROUP,
-    replicas::Replicas,
-    scaler::{Progress, Scaler, places},
+use super::{Functions, Observed, error::FunctionError, gateway, order::GROUP, replicas::Replicas};
+use crate::{
+    deployments::{MachineState, ShownMachine, Status},
+    pools::scaler::{Progress, Scaler, places},
 };
-use crate::deployments::{MachineState, ShownMachine, Status};
 
 /// Between two steps of a function that has machines or requests.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -8,7 +8,6 @@ mod gateway;
 pub mod hooks;
 mod order;
 mod replicas;
-mod scaler;
 mod server;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
@@ -132,7 +131,8 @@ impl Functions {
     ) -> Result<(), EngineError> {
         let store = &self.core.store;
         for Function { name, .. } in store.all()? {
-            if store.get::<Deployment>(name.as_bytes())?.is_some_and(|it| it.is_pool) {
+            if store.get::<Deployment>(name.as_bytes())?.is_some_and(|it| it.is_pool && !it.is_sandbox_pool())
+            {
                 let start = |name: &String| {
                     let controller = Controller::new(Arc::clone(self), name.clone());
                     // Dropping its handle ends it.
@@ -170,7 +170,9 @@ impl Functions {
         self.check_budget(&new.bid.terms, new.budget)?;
         match self.core.store.get::<Deployment>(name.as_bytes())? {
             Some(found) if found.ending => return Err(FunctionError::Ending { name }.into()),
-            Some(found) if !found.is_pool => return Err(FunctionError::NameTaken { name }.into()),
+            Some(found) if !found.is_pool || found.is_sandbox_pool() => {
+                return Err(FunctionError::NameTaken { name }.into());
+            }
             Some(_) => {}
             None => self.deployments.check_room()?,
         }
@@ -179,11 +181,8 @@ impl Functions {
     }
 
     fn check_budget(&self, terms: &TradeTerms, budget: Budget) -> Result<(), FunctionError> {
-        let cost = self.deployments.cost_of_shortest(terms);
-        if budget.total.into_iter().chain(budget.per_day).any(|limit| limit < cost) {
-            return Err(FunctionError::Budget { cost: format_at_least(cost) });
-        }
-        Ok(())
+        let short = self.deployments.unaffordable(terms, budget);
+        short.map_or(Ok(()), |cost| Err(FunctionError::Budget { cost: format_at_least(cost) }))
     }
 
     /// Deploys a function, or a new revision of it.

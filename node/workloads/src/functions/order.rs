@@ -1,21 +1,17 @@
 //! Checks an order for a function, and makes its deployment's document.
 
-use std::collections::BTreeMap;
-
 use alloy_primitives::B256;
 use sublet_buyer::NewBid;
-use sublet_infra::{Budget, Extras, Instances, ReadOptions, Reading, model::Machine};
+use sublet_infra::{Budget, Instances, Reading};
 use sublet_market::{
-    MachineSpec, Traits,
     function::{CONCURRENCY, HOLD_SECONDS, MAX_MACHINES},
     limits::SSH_PORT,
-    manifest::image_trait,
     route::Route,
 };
 use sublet_store::{FunctionSettings, PublicAddress};
 
 use super::error::FunctionError;
-use crate::deployments::{empty_template, plain_group};
+use crate::pools::document::{Document, is_plain};
 
 /// The only group of a function's deployment.
 pub(super) const GROUP: &str = "fn";
@@ -76,12 +72,6 @@ impl NewFunction {
     fn check(&self) -> Result<(), FunctionError> {
         let FunctionSettings { image, command, environment, port, .. } = &self.settings;
         check_scaling(&self.settings, self.min, self.max)?;
-        let NewBid { terms, machine, policy, .. } = &self.bid;
-        let is_plain = terms.provider.is_none()
-            && self.bid.net.is_none()
-            && self.bid.disk_of.is_none()
-            && *policy == policy.provider_criteria()
-            && *machine == MachineSpec::new(machine.image.clone(), machine.ssh_authorized_keys.clone());
         let is_variable = |text: &String| text.find('=').is_some_and(|at| at > 0) && !text.starts_with('-');
         if [0, SSH_PORT].contains(port) {
             Err(FunctionError::Port { port: *port })
@@ -91,7 +81,7 @@ impl NewFunction {
             || command.iter().chain(environment).chain(image).any(|it| it.contains('\0'))
         {
             Err(FunctionError::Words)
-        } else if is_plain {
+        } else if is_plain(&self.bid) {
             Ok(())
         } else {
             Err(FunctionError::MachineOptions)
@@ -101,29 +91,15 @@ impl NewFunction {
     /// Its deployment, which passes the same checks as a user's document.
     pub(super) fn deployment(&self) -> Result<Reading, FunctionError> {
         self.check()?;
-        let NewBid { terms, machine, policy, .. } = &self.bid;
-        let traits = Traits::new(terms.traits.iter().filter(|it| *it != image_trait(&machine.image)));
-        let machine = Machine {
-            unit: sublet_buyer::units::whole(terms),
-            image: machine.image.clone(),
-            traits: traits.map_err(|error| FunctionError::Machine { why: error.to_string() })?,
-            user_data: None,
-            environment: BTreeMap::new(),
+        let document = Document {
+            name: &self.name,
+            description: format!("the function {}", self.name),
+            group: GROUP,
+            bid: &self.bid,
             ports: vec![self.settings.port],
-            udp_ports: Vec::new(),
-            ssh_keys: Vec::new(),
+            instances: Instances { min: self.min, max: self.max, start: self.min },
+            budget: self.budget,
         };
-        let mut group = plain_group(machine, terms.max_rate, terms.duration, terms.min_points);
-        group.instances = Instances { min: self.min, max: self.max, start: self.min };
-        let mut template = empty_template(&self.name);
-        template.description = format!("the function {}", self.name);
-        template.groups.insert(GROUP.to_owned(), group);
-        template.budget = self.budget;
-        let mut extras = Extras::default();
-        extras.set_providers(GROUP, policy);
-        Reading::of(&template.to_yaml_with(&extras), &ReadOptions::new(Some(&self.name), &BTreeMap::new()))
-            .map_err(|errors| FunctionError::Machine {
-                why: errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
-            })
+        document.read().map_err(|why| FunctionError::Machine { why })
     }
 }

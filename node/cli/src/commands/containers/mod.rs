@@ -1,4 +1,5 @@
-//! Containers: `sublet run`, `compose`, `container`, `job`, `function` and `docker-context`. See docs/design/hosting.md.
+//! Containers: `sublet run`, `compose`, `container`, `job`, `function`, `sandbox` and `docker-context`.
+//! See docs/design/hosting.md.
 
 mod addresses;
 mod attach;
@@ -32,6 +33,7 @@ mod registry;
 mod releases;
 mod remote;
 mod run;
+mod sandbox;
 mod saved_images;
 mod selection;
 mod terms;
@@ -73,6 +75,9 @@ pub(crate) enum Containers {
     /// Functions: web servers that scale from zero by their requests.
     #[command(subcommand)]
     Function(function::Function),
+    /// Sandboxes: containers for agents that start in a fraction of a second, behind E2B's API.
+    #[command(subcommand)]
+    Sandbox(sandbox::Sandbox),
     /// Let your own `docker` work on a rented machine.
     DockerContext(docker_context::DockerContext),
 }
@@ -87,6 +92,7 @@ impl Containers {
             Self::Rollback(command) => command.run(context).await,
             Self::Job(command) => Box::pin(command.run(context)).await,
             Self::Function(command) => Box::pin(command.run(context)).await,
+            Self::Sandbox(command) => Box::pin(command.run(context)).await,
             Self::DockerContext(command) => command.run(context).await,
         }
     }

@@ -54,12 +54,16 @@ const PAGE_HEADER: &str = "x-sublet-page";
 const PAGE_PROTOCOL: &str = "sublet-page-";
 
 /// What no context may ask. These write files on the node's host, or leave the node where only its host can help it.
-static ONLY_ON_HOST: LazyLock<[Description; 4]> = LazyLock::new(|| {
+static ONLY_ON_HOST: LazyLock<[Description; 7]> = LazyLock::new(|| {
     [
         api::copy_store().into(),
         api::stop_node().into(),
         api::set_rented_node().into(),
         api::restore_rented_home().into(),
+        // A key would outlast the context that has read it.
+        api::sandbox_keys().into(),
+        api::set_sandbox_key().into(),
+        api::remove_sandbox_key().into(),
     ]
 });
 

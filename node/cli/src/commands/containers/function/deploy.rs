@@ -35,9 +35,6 @@ use crate::{
     output::{daily, note, short, who},
 };
 
-/// Without a budget, the deposit pays all machines for so many seconds.
-const DEPOSIT_SECONDS: u32 = 3_600;
-
 #[derive(Debug, Args)]
 #[command(
     mut_arg("machine_image", |flag| flag.help("In place of a container: the machines' image, in which the command after -- runs as root")),
@@ -111,10 +108,8 @@ impl Deploy {
         print_quote(&request, &quote, &packed, &gateway, before.is_some());
         quote::print_extras(&check);
         let FunctionOptions { scaling, budget, daily_budget, .. } = request.options;
-        let busy = u128::from(quote.terms.max_rate)
-            * u128::from(scaling.max)
-            * u128::from(DEPOSIT_SECONDS.max(request.machine.terms.duration));
-        let wanted = budget.into_iter().chain(daily_budget).map(|it| it.0).fold(busy, u128::min);
+        let duration = request.machine.terms.duration;
+        let wanted = funds::wanted(quote.terms.max_rate, scaling.max, duration, [budget, daily_budget]);
         let missing = funds::missing(context, client, wanted, check.missing.0).await?;
         context.note_spending();
         confirm(self.yes)?;

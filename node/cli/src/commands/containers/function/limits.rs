@@ -1,20 +1,9 @@
 //! The flags for a function's scaling and budgets.
 
 use clap::Args;
-use sublet_api::{
-    functions::{FunctionInfo, FunctionLimits},
-    types::Amount,
-};
+use sublet_api::functions::{FunctionInfo, FunctionLimits};
 
-use crate::{commands::containers::terms, values};
-
-/// A value of a budget's flag, which may be `none`.
-#[derive(Debug, Clone, Copy)]
-struct Limit(Option<Amount>);
-
-fn limit(text: &str, amount: fn(&str) -> anyhow::Result<u128>) -> anyhow::Result<Limit> {
-    Ok(Limit(if text == "none" { None } else { Some(Amount(amount(text)?)) }))
-}
+use crate::{commands::containers::pool::budgets::BudgetArgs, values};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Scaling")]
@@ -37,12 +26,8 @@ pub(crate) struct LimitArgs {
     /// How long the image's download and the server's start may take; 10m by default.
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     start_timeout: Option<u32>,
-    /// The most to spend in all; `none` removes the limit.
-    #[arg(long, value_parser = |text: &str| limit(text, values::some_amount), value_name = "AMOUNT", help_heading = "Price and funds")]
-    budget: Option<Limit>,
-    /// The same for one day (UTC).
-    #[arg(long, value_parser = |text: &str| limit(text, terms::daily_amount), value_name = "AMOUNT", help_heading = "Price and funds")]
-    daily_budget: Option<Limit>,
+    #[command(flatten)]
+    budgets: BudgetArgs,
 }
 
 impl LimitArgs {
@@ -56,8 +41,8 @@ impl LimitArgs {
         all.hold = self.hold.unwrap_or(all.hold);
         all.start_timeout = self.start_timeout.unwrap_or(all.start_timeout);
         limits.scaling = all;
-        limits.budget = self.budget.map_or(before.budget, |it| it.0);
-        limits.daily_budget = self.daily_budget.map_or(before.daily_budget, |it| it.0);
+        (limits.budget, limits.daily_budget) = (before.budget, before.daily_budget);
+        self.budgets.change(&mut limits.budget, &mut limits.daily_budget);
         limits
     }
 }

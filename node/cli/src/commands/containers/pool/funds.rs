@@ -1,9 +1,18 @@
 //! Puts a pool's budget into the Market, so that it runs unattended. Amounts are base units.
 
-use sublet_api::client::ApiClient;
+use sublet_api::{client::ApiClient, types::Amount};
 use sublet_market::{Token, amount::format_about};
 
 use crate::{commands::quote, context::Context, output::note};
+
+/// Without a budget, the deposit pays all machines for so many seconds.
+const DEPOSIT_SECONDS: u32 = 3_600;
+
+/// What the Market should hold for so many machines at this rate, which are paid for `seconds` at once.
+pub(in super::super) fn wanted(rate: u64, machines: u32, seconds: u32, budgets: [Option<Amount>; 2]) -> u128 {
+    let busy = u128::from(rate) * u128::from(machines) * u128::from(DEPOSIT_SECONDS.max(seconds));
+    budgets.into_iter().flatten().map(|it| it.0).fold(busy, u128::min)
+}
 
 /// Prints and returns what to deposit: `minimum`, or as much of the budget as the wallet can.
 pub(crate) async fn missing(

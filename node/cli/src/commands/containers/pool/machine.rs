@@ -41,7 +41,7 @@ pub(in super::super) struct MachineArgs {
     gpus: Option<u32>,
     /// Disk of each machine; by default enough for the image and four times the largest input.
     #[arg(long, value_parser = values::disk, value_name = "SIZE")]
-    disk: Option<u32>,
+    pub(in super::super) disk: Option<u32>,
     #[command(flatten)]
     pub(in super::super) offers: OfferArgs,
     /// The most to pay for one machine, for example 9/h or 0.05USD/h; by default as for `sublet rent`.

@@ -1,5 +1,6 @@
-//! What jobs and functions share: both run one program on a pool of equal machines.
+//! What jobs, functions and sandboxes share: each runs on a pool of equal machines.
 
+pub(super) mod budgets;
 pub(super) mod files;
 pub(super) mod funds;
 pub(super) mod machine;

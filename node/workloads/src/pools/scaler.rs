@@ -1,4 +1,4 @@
-//! How many machines a function is to have. No I/O; times are seconds.
+//! How many machines a pool is to have. No I/O; times are seconds.
 
 use std::collections::BTreeSet;
 
@@ -6,22 +6,24 @@ use sublet_market::function::MAX_MACHINES;
 
 /// When a first, a second and each further machine were last needed.
 #[derive(Default)]
-pub(super) struct Scaler([Option<u64>; MAX_MACHINES as usize]);
+pub(crate) struct Scaler([Option<u64>; MAX_MACHINES as usize]);
 
 impl Scaler {
-    pub(super) fn note(&mut self, machines: u32, now: u64) {
+    pub(crate) fn note(&mut self, machines: u32, now: u64) {
         self.0.iter_mut().take(machines as usize).for_each(|at| *at = Some(now));
     }
 
     /// The most that were needed within `idle`.
-    pub(super) fn needed(&self, idle: u32, now: u64) -> u32 {
+    pub(crate) fn needed(&self, idle: u32, now: u64) -> u32 {
         self.0.iter().flatten().map(|at| u32::from(now < at + u64::from(idle))).sum()
     }
 }
 
 /// How near a machine is to serving, the nearest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Progress {
+pub(crate) enum Progress {
+    /// It has work that would end with it.
+    Busy,
     Ready,
     Starting,
     Bidding,
@@ -30,7 +32,7 @@ pub(super) enum Progress {
 /// The numbers of the pool's places for `needed` machines, given those that it has.
 ///
 /// A cold start is finished even if its client has left, or one that takes longer than the idle time would never end.
-pub(super) fn places(needed: u32, max: u32, mut machines: Vec<(Progress, u32)>) -> BTreeSet<u32> {
+pub(crate) fn places(needed: u32, max: u32, mut machines: Vec<(Progress, u32)>) -> BTreeSet<u32> {
     machines.sort_unstable();
     let count = needed.max(matches!(machines.first(), Some((Progress::Starting, _))).into()) as usize;
     let mut seen = BTreeSet::new();
@@ -58,7 +60,8 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_what_serves_and_finishes_a_cold_start() {
-        use Progress::{Bidding, Ready, Starting};
+        use Progress::{Bidding, Busy, Ready, Starting};
+        assert_eq!(places(1, 3, vec![(Ready, 1), (Busy, 3)]), [3].into());
         assert_eq!(places(1, 3, vec![(Starting, 1), (Ready, 2), (Ready, 3)]), [2].into());
         assert_eq!(places(2, 3, vec![(Ready, 3), (Starting, 3)]), [1, 3].into());
         assert_eq!(places(0, 3, vec![(Bidding, 1), (Starting, 2)]), [2].into());

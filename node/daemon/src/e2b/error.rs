@@ -1,0 +1,49 @@
+//! Errors as E2B's SDKs read them.
+
+use std::fmt::Display;
+
+use axum::{
+    Json,
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde_json::json;
+use sublet_core::error::{Kind, ServiceError as _};
+use sublet_workloads::sandboxes::SandboxError;
+
+pub(super) struct Refusal {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+}
+
+impl Refusal {
+    pub(super) fn new(status: StatusCode, message: impl Display) -> Self {
+        Self { status, message: message.to_string() }
+    }
+
+    pub(super) fn invalid(message: impl Display) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+impl From<SandboxError> for Refusal {
+    fn from(error: SandboxError) -> Self {
+        let status = match (&error, error.kind()) {
+            (SandboxError::Full { .. }, _) => StatusCode::TOO_MANY_REQUESTS,
+            (_, Kind::NotFound) => StatusCode::NOT_FOUND,
+            (_, Kind::Invalid) => StatusCode::BAD_REQUEST,
+            (_, Kind::Funds) => StatusCode::PAYMENT_REQUIRED,
+            (_, Kind::Internal) => StatusCode::INTERNAL_SERVER_ERROR,
+            _ => StatusCode::BAD_GATEWAY,
+        };
+        Self::new(status, error)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let body = json!({ "code": self.status.as_u16(), "message": self.message });
+        // The node has waited already.
+        (self.status, [("should-retry", "false")], Json(body)).into_response()
+    }
+}

@@ -1,0 +1,1 @@
+"""Runs the sandboxes of one machine. See docs/design/sandboxes.md."""

@@ -1,0 +1,127 @@
+"""All sandboxes of a machine, and the node's orders about them."""
+
+import asyncio
+import logging
+import shutil
+from pathlib import Path
+
+from . import templates
+from .box import Box
+from .exchange import Exchange, Json, Refusal
+from .mux import Stream
+from .sandbox import Sandbox
+from .templates import Template
+
+# Containers of the default template that run before anybody asks for them.
+SPARES = 2
+# A sandbox's first command goes before the spare that replaces it.
+REFILL_SECONDS = 1
+DEFAULT_TEMPLATE = "base"
+
+
+class Host:
+    """Its state is in the folder `root`."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._sandboxes: dict[str, Sandbox] = {}
+        self._templates: dict[str, Template] = {}
+        self._limits: Json = {}
+        self._revision = ""
+        self._spares: list[Box] = []
+        self._is_short = asyncio.Event()
+        self._configuring = asyncio.Lock()
+
+    async def recover(self) -> None:
+        for folder in self._root.glob("boxes/*"):
+            if box := await Box.recover(folder):
+                self._sandboxes[box.order["id"]] = Sandbox(box)
+
+    async def keep_spares(self) -> None:
+        while await self._is_short.wait():
+            self._is_short.clear()
+            await asyncio.sleep(REFILL_SECONDS)
+            try:
+                async with self._configuring:
+                    while len(self._spares) < SPARES:
+                        self._spares.append(await self._new_box(DEFAULT_TEMPLATE))
+            except Exception:
+                logging.exception("cannot start a spare container")
+
+    async def handle(self, stream: Stream) -> None:
+        exchange = await Exchange.accept(stream)
+        request = exchange.request
+        try:
+            match request["op"]:
+                case "report":
+                    running = {name: it.box.pid is not None for name, it in self._sandboxes.items()}
+                    await exchange.reply({"revision": self._revision, "sandboxes": running})
+                case "http" | "connect":
+                    await self._find(request["id"]).serve(exchange)
+                case _:
+                    # An order is carried out to its end, even if the node leaves.
+                    await asyncio.shield(self._obey(request))
+                    await exchange.reply({})
+        except Exception as error:
+            if not isinstance(error, Refusal):
+                logging.exception("%s has failed", request["op"])
+            await exchange.refuse(Refusal.of(error))
+
+    async def _obey(self, request: Json) -> None:
+        match request["op"]:
+            case "configure":
+                async with self._configuring:
+                    await self._configure(request)
+            case "create":
+                await self._create(request)
+            case "pause":
+                await self._find(request["id"]).pause()
+            case "remove" if request["id"] in self._sandboxes:
+                await self._sandboxes.pop(request["id"]).remove()
+            case "remove":
+                pass
+            case other:
+                raise Refusal(501, f"this machine's agent is of an earlier release, and cannot {other}")
+
+    def _find(self, name: str) -> Sandbox:
+        if name not in self._sandboxes:
+            raise Refusal(502, "the sandbox was not found on its machine")
+        return self._sandboxes[name]
+
+    async def _configure(self, request: Json) -> None:
+        """Sandboxes that exist keep their template and their limits."""
+        if request["revision"] == self._revision:
+            return
+        folders = self._root / "templates"
+        prepared = {}
+        for name, source in request["templates"].items():
+            try:
+                prepared[name] = await templates.prepare(folders, self._root / "bundle", name, source)
+                # A template that cannot start is known before any client waits for it.
+                await (await Box.create(self._root / "boxes", prepared[name], request["limits"])).remove()
+            except Exception as error:
+                raise Refusal(400, f"the template {name} cannot be used: {error}") from error
+        self._templates = prepared
+        self._limits = request["limits"]
+        while self._spares:
+            await self._spares.pop().remove()
+        self._spares.append(await self._new_box(DEFAULT_TEMPLATE))
+        self._is_short.set()
+        used = {it.root.parent for it in (*prepared.values(), *(it.box.template for it in self._sandboxes.values()))}
+        for folder in set(folders.iterdir()) - used:
+            await asyncio.to_thread(shutil.rmtree, folder)
+        self._revision = request["revision"]
+
+    async def _new_box(self, template: str) -> Box:
+        if template not in self._templates:
+            raise Refusal(502, f"the machine has not prepared the template {template}")
+        return await Box.create(self._root / "boxes", self._templates[template], self._limits)
+
+    async def _create(self, order: Json) -> None:
+        is_spare = order["template"] == DEFAULT_TEMPLATE and self._spares
+        box = self._spares.pop() if is_spare else await self._new_box(order["template"])
+        self._is_short.set()
+        sandbox = Sandbox(box)
+        self._sandboxes[order["id"]] = sandbox
+        box.assign(order)
+        await sandbox.start()

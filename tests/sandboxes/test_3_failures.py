@@ -1,0 +1,41 @@
+"""Nodes and machines that stop. The last test ends the pool."""
+
+import pytest
+from e2b_code_interpreter import Sandbox
+
+from market import LONG, record, run, sublet, until
+
+
+def is_ready():
+    return sublet("sandbox", "status")["ready"]
+
+
+def test_a_restart_of_the_node_loses_no_sandbox(box):
+    box.run_code("x = 1")
+    sleeper = box.commands.run("sleep 600", background=True)
+    sleeper.disconnect()
+    assert run("node", "stop").returncode == 0
+    # As the devnet has started it.
+    assert run("node", "start", "--allow-root").returncode == 0
+    until(is_ready)
+    again = Sandbox.connect(box.sandbox_id)
+    assert ([it.pid for it in again.commands.list()], again.run_code("x").text) == ([sleeper.pid], "1")
+
+
+def test_a_lost_machine_fails_its_sandboxes_and_is_replaced(box):
+    lease = record(box)["lease"]
+    # Its provider still bills it.
+    run("ssh", lease, "sudo systemctl stop ssh.socket ssh; sudo pkill sshd")
+    until(lambda: record(box)["why"])
+    with pytest.raises(Exception, match="its machine has failed or ended"):
+        box.commands.run("true")
+    until(is_ready)
+    new = Sandbox.create(timeout=LONG)
+    assert (new.commands.run("echo hi").stdout, record(new)["lease"] != lease) == ("hi\n", True)
+
+
+def test_a_stopped_pool_leaves_nothing_running(box):
+    sublet("sandbox", "stop", "--yes")
+    assert record(box)["why"] == "its pool was stopped"
+    assert not [bid for bid in sublet("bid", "list") if bid["phase"] not in ("done", "expired", "cancelled")]
+    assert "no pool" in run("sandbox", "create").stderr
