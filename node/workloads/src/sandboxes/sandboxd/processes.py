@@ -236,8 +236,8 @@ class Processes:
         await exchange.reply({})
 
     async def _stream_input(self, messages: AsyncIterator[Json]) -> None:
-        first: Json = await anext(messages, None) or {}
-        process = self._find(first["start"]["process"])
+        nothing: Json = {}
+        process = self._find((await anext(messages, nothing))["start"]["process"])
         async for message in messages:
             if "data" in message:
                 await process.write(_input_of(message["data"]))
