@@ -88,7 +88,8 @@ pub use self::reason::DeclineReason;
 pub use self::reclaims::Reclaimable;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
 pub use self::sandboxes::{
-    EndedSandbox, Sandbox, SandboxKey, SandboxLimits, SandboxPool, SandboxSettings, SandboxTemplate,
+    EndedSandbox, Sandbox, SandboxKey, SandboxLimits, SandboxPool, SandboxSettings, SandboxTables,
+    SandboxTemplate,
 };
 pub use self::speed::SpeedCheck;
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
@@ -254,6 +255,11 @@ impl Store {
     /// Jobs with their tasks and machines.
     pub fn jobs(&self) -> JobTables<'_> {
         JobTables(self)
+    }
+
+    /// Sandboxes with their keys.
+    pub fn sandboxes(&self) -> SandboxTables<'_> {
+        SandboxTables(self)
     }
 
     /// The attested uptime of providers.

@@ -166,11 +166,14 @@ impl SandboxKey {
     }
 }
 
-impl Store {
+/// What changes several of these tables at once.
+pub struct SandboxTables<'a>(pub(crate) &'a Store);
+
+impl SandboxTables<'_> {
     /// Ends a sandbox and charges its key, in one transaction. It does nothing if the sandbox has ended already.
-    pub fn end_sandbox(&self, id: &str, why: &str, now: u64) -> Result<(), StoreError> {
-        self.0.decoded.forget(Sandbox::TABLE, id.as_bytes());
-        let ended = self.0.transact_if(|tx| {
+    pub fn end(&self, id: &str, why: &str, now: u64) -> Result<(), StoreError> {
+        self.0.0.decoded.forget(Sandbox::TABLE, id.as_bytes());
+        let ended = self.0.0.transact_if(|tx| {
             let Some(found) = take(tx, Sandbox::TABLE, id.as_bytes())? else { return Ok(None) };
             let sandbox = Sandbox { ends_at: now, ..decode(Sandbox::TABLE, &found)? };
             if let Some(name) = &sandbox.key
@@ -202,8 +205,8 @@ mod tests {
         store.put(&SandboxKey { name: "ci".into(), budget: Some(70), ..SandboxKey::default() }).unwrap();
         let key = Some("ci".to_owned());
         store.put(&Sandbox { id: "a".into(), key, started_at: 100, rate: 7, ..Sandbox::default() }).unwrap();
-        store.end_sandbox("a", "it was killed", 110).unwrap();
-        store.end_sandbox("a", "it has timed out", 120).unwrap();
+        store.sandboxes().end("a", "it was killed", 110).unwrap();
+        store.sandboxes().end("a", "it has timed out", 120).unwrap();
         let key: SandboxKey = store.get(b"ci").unwrap().unwrap();
         assert_eq!((key.sandboxes, key.seconds, key.cost, key.is_spent()), (1, 10, 70, true));
         assert_eq!(store.get::<EndedSandbox>(b"a").unwrap().unwrap().why, "it was killed");

@@ -68,7 +68,7 @@ impl Shared {
 
     /// Ends a sandbox's record and its cost. Its machine's keeper removes the container.
     pub(super) fn end(&self, id: &str, why: &str) -> Result<(), SandboxError> {
-        self.store().end_sandbox(id, why, self.now())?;
+        self.store().sandboxes().end(id, why, self.now())?;
         self.room.notify_waiters();
         Ok(())
     }
