@@ -105,6 +105,10 @@ scale:
 console: ## Build the web console, which the binary embeds
 	@scripts/console-build
 
+.PHONY: console-site
+console-site: ## Build the console without a node, a static site, into build/console-site
+	@scripts/console-build --site && ls build/console-site/*
+
 .PHONY: console-check
 console-check:
 	@scripts/console-build --check
