@@ -38,7 +38,7 @@ test('numbers above 2^53 keep their digits', async () => {
 });
 
 test('fields of later releases are signed too', async () => {
-  const file = signedFile({ ...network, bridges: [{ name: 'one' }] });
+  const file = signedFile({ ...network, later: [{ name: 'one', share: JSON.rawJSON('1.0') }] });
   assert.equal((await readNetwork(file)).name, 'devnet');
   await assert.rejects(readNetwork(file.replace('"one"', '"two"')), /has signed/);
 });

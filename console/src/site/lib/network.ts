@@ -39,15 +39,18 @@ export interface Network {
 
 /** Source text access of ECMAScript 2026, which TypeScript's library does not describe. */
 const exactJson = JSON as unknown as {
-  parse(text: string, reviver: (key: string, value: unknown, context: { source: string }) => unknown): unknown;
+  parse(text: string, reviver: (key: string, value: unknown, context?: { source: string }) => unknown): unknown;
   rawJSON(text: string): unknown;
 };
 
-/** Keeps the digits of numbers above 2⁵³, so that they are written back as they were signed. */
+/** Keeps numbers as they were signed, even those above 2⁵³ or written like `1.0`. */
 const parseExactly = (text: string): unknown =>
-  exactJson.parse(text, (_, value, context) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) ? exactJson.rawJSON(context.source) : value,
-  );
+  exactJson.parse(text, (_, value, context) => {
+    if (typeof value !== 'number') return value;
+    if (context) return exactJson.rawJSON(context.source);
+    if (!Number.isSafeInteger(value)) throw new RangeError('this browser has no source text access');
+    return value;
+  });
 
 const matches = (pattern: RegExp) => (value: unknown): value is string => typeof value === 'string' && pattern.test(value);
 const isHex = (bytes: number) => matches(new RegExp(`^0x[0-9a-f]{${bytes * 2}}$`)) as (value: unknown) => value is Hex;
