@@ -38,11 +38,11 @@ def sublet(*arguments, **variables):
     return json.loads(done.stdout)
 
 
-def until(condition):
+def until(condition, pause=0.25):
     deadline = time.monotonic() + PATIENCE
     while not (value := condition()):
         assert time.monotonic() < deadline, "the condition never came true"
-        time.sleep(0.25)
+        time.sleep(pause)
     return value
 
 

@@ -89,7 +89,8 @@ class TestALocalFile:
         else:
             with pytest.raises(openai.APITimeoutError):
                 story(client(served), 900, timeout=1)
-        until(lambda: not any(it["is_processing"] for it in slots()))
+        # llama.cpp looks at a waiting client's socket only after a second without any result, and an answer of /slots is one.
+        until(lambda: not any(it["is_processing"] for it in slots()), pause=3)
         last = max(slots(), key=lambda it: it.get("id_task", -1))
         assert 0 < last["next_token"][0]["n_decoded"] < 450
 
@@ -157,9 +158,9 @@ class TestBatches:
         prompts.write_text(
             "".join(json.dumps({"custom_id": id_, "body": it | limits}) + "\n" for id_, it in bodies.items())
         )
-        sublet(
-            "model", "batch", FILE, prompts, "--yes", "--budget=5", "--machines=2", "--out", tmp_path / "out", *ENGINE
-        )
+        options = ["--name=two", "--yes", "--budget=5", "--machines=2", "--out", tmp_path / "out", *ENGINE]
+        done = run("model", "batch", FILE, prompts, *options)
+        assert done.returncode == 0, done.stderr + run("job", "logs", "two").stdout
         results = [json.loads(line) for path in sorted(tmp_path.glob("out/*.jsonl")) for line in path.open()]
         assert [it["custom_id"] for it in results] == list(bodies)
         for result, capital in zip(results, countries.values(), strict=False):

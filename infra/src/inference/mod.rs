@@ -4,6 +4,7 @@
 
 mod engine;
 pub mod gguf;
+mod prompts;
 mod shape;
 mod sizing;
 mod source;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     engine::{Engine, PORT},
+    prompts::{PromptError, batch_requests},
     shape::Shape,
     sizing::Placement,
     source::{HubModel, Listed, gguf_parts},

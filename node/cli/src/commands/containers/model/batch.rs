@@ -9,14 +9,14 @@ use anyhow::Context as _;
 use clap::Args;
 use sublet_api::client::ApiClient;
 use sublet_infra::{
-    inference::{Model, WEIGHTS_SCRIPT},
+    inference::{Model, WEIGHTS_SCRIPT, batch_requests},
     quote::QuoteKind,
 };
 use sublet_market::function::CONCURRENCY;
 
 use super::{
     machine::{Choice, EngineArgs},
-    prompts, text,
+    text,
 };
 use crate::{
     commands::containers::{
@@ -76,8 +76,8 @@ impl Batch {
         let weights = Weights::read(&self.engine.source).await?;
         let model = &weights.model;
         let is_json = self.prompts.extension().is_some_and(|it| it.eq_ignore_ascii_case("jsonl"));
-        let requests = prompts::requests(&text, is_json, NAME, model.shape.is_embedding)
-            .map_err(|why| Refused(format!("{}: {why:#}", self.prompts.display())))?;
+        let requests = batch_requests(&text, is_json, NAME, model.shape.is_embedding)
+            .map_err(|why| Refused(format!("{}: {why}", self.prompts.display())))?;
         let tokens = model.check(self.engine.context_length).map_err(|why| Refused(why.to_string()))?;
         let sizes = (tokens, self.concurrency.unwrap_or(model.engine().usual_slots()));
         let choice = self.engine.choose(client, &weights, sizes, (&start::usual_policy(), None)).await?;

@@ -2,7 +2,6 @@
 
 mod batch;
 mod machine;
-mod prompts;
 mod serve;
 mod text;
 
