@@ -17,6 +17,7 @@
 //!   a validator   ── StopNotice ─▶ both parties
 //!   the buyer     ── Consent ────▶ a provider      before an ask for an interruptible offer
 //!   a wallet      ── RelayQuote ─▶ any peer        the fee for sending its deposit or withdrawal; Relay follows
+//!                 ── BridgeQuote ▶                 the same for a withdrawal to another chain; Bridge follows
 //!   a holder      ── EndSponsored ▶ its sponsor   end a lease whose provider does not
 //!                 ── ReservedOffer ▶ a provider   the offer for a bid behind which a reservation stands
 //!   any node      ── Confidential ▶ any node      reports, certificates and shares of disk keys follow
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     MoveOrder, Offer, Signed, SignedCall, Voucher,
+    bridge::SignedBridgeOrder,
     function::{Load, ReplicaSet},
     interruptible::SignedConsent,
     maintenance::{MaintenanceNotice, WindowNotice},
@@ -146,6 +148,14 @@ pub enum Inquiry {
     /// To the buyer, by its provider: the next maintenance window. The answer is [`Reply::Noted`] if the buyer waits it out, and
     /// [`Reply::Refused`] if it does not. A node of 0.2.0 closes the stream.
     Window(WindowNotice),
+    /// To any peer: its fee for sending a withdrawal to another chain. The answer is [`Reply::RelayQuote`]. A node of 0.2.0 closes
+    /// the stream.
+    BridgeQuote {
+        /// The id of that chain.
+        destination: u64,
+    },
+    /// To a relayer: send this withdrawal. It answers once the order is mined, or refused.
+    Bridge(Box<SignedBridgeOrder>),
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.

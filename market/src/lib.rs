@@ -31,6 +31,7 @@ pub mod bill;
 )]
 pub mod book;
 pub mod bounds;
+pub mod bridge;
 pub mod budget;
 pub mod call;
 pub mod codec;

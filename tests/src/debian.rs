@@ -144,6 +144,9 @@ pub async fn open(net: &Devnet, first: &NodeProcess) -> anyhow::Result<Doors> {
         deployment: net.deployment.clone(),
         faucet: None,
         explorer: None,
+        offer_feeds: Vec::new(),
+        console: None,
+        bridge: None,
     };
     let file = NetworkFile::sign(market, &first.home().node_identity()?)?;
     file.write(&join_dir(net)?.join("network.json"))?;

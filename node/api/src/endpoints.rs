@@ -7,6 +7,7 @@
 mod abuse;
 mod access;
 mod addresses;
+mod bridge;
 mod calls;
 mod chain;
 mod confidential;
@@ -40,6 +41,7 @@ pub use self::{
     abuse::*,
     access::*,
     addresses::*,
+    bridge::*,
     chain::*,
     confidential::*,
     contexts::*,
@@ -86,6 +88,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),
         ("Relayers, vouchers and interruptible leases", payments::all()),
+        ("Other chains", bridge::all()),
         ("Reserved capacity", reservations::all()),
         ("Maintenance", maintenance::all()),
         ("Rented nodes", rented::all()),

@@ -19,6 +19,7 @@
 pub mod abuse;
 pub mod addresses;
 mod amount;
+pub mod bridge;
 pub mod client;
 pub mod confidential;
 pub mod contexts;
@@ -51,6 +52,7 @@ pub mod reservations;
 pub mod sandboxes;
 pub mod schema;
 pub mod speed;
+pub mod spread;
 pub mod tasks;
 pub mod types;
 pub mod uploads;

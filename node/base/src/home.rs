@@ -163,6 +163,11 @@ impl Home {
         self.0.join("peers.json")
     }
 
+    /// The network file that the home has joined by.
+    pub fn network_file(&self) -> PathBuf {
+        self.path().join("network.json")
+    }
+
     /// Where the running node says under which address its local API answers.
     pub fn api_address(&self) -> PathBuf {
         self.0.join("api.address")

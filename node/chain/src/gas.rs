@@ -53,6 +53,10 @@ impl Work {
     pub(crate) const WITHDRAWAL: Self =
         Self { data_bytes: 800, new_slots: 3, execution: 140_000, ..Self::TRANSACTION };
 
+    /// A withdrawal through the wallet and the bridge's periphery into its pool, with as much to spare.
+    pub(crate) const BRIDGE: Self =
+        Self { data_bytes: 2_000, new_slots: 7, execution: 300_000, ..Self::TRANSACTION };
+
     /// What a relayer's fee is quoted for, and what it lets the order do at most. No owner has a part in that.
     pub(crate) const fn of_relay(direction: Direction) -> Self {
         match direction {

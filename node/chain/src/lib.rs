@@ -21,6 +21,7 @@
 #[cfg(target_os = "linux")]
 pub mod anvil;
 mod beacon;
+mod bridge;
 mod cache;
 mod call;
 mod calldata;
@@ -72,6 +73,7 @@ mod watcher;
 mod witness;
 
 pub use beacon::HashChain;
+pub use bridge::{BridgeClient, BridgeEnd, Observed, PoolPayment, Route, market_call};
 pub use call::{Call, TxReport};
 pub use client::{
     Chain, ChainOptions,

@@ -8,12 +8,14 @@ use sublet_contracts::{
 };
 use sublet_market::{
     MarketCall, OrderSignature, SignedCall, Token,
+    bridge::SignedBridgeOrder,
     interruptible::{Consent, SignedConsent},
     relay::{Direction, EndCall, LeaseEnd, RelayOrder, RelayProof, SignedRelay},
     sponsor::VoucherTerms,
 };
 
 use crate::{
+    bridge::Route,
     calldata::{call_for, multicall, signature_bytes, split},
     deployment::{DEPOSITS, Deployment, RECLAIMS, VOUCHERS},
     error::ChainError,
@@ -25,6 +27,13 @@ use crate::{
 pub enum PaymentCall {
     /// Makes somebody's deposit or withdrawal, for its fee.
     Relay(SignedRelay),
+    /// Makes a withdrawal to another chain: this key's own, or somebody else's for its fee.
+    Bridge {
+        /// The bridge's contracts.
+        route: Box<Route>,
+        /// What its owner has signed.
+        signed: Box<SignedBridgeOrder>,
+    },
     /// Lets `Vouchers` take tokens from the wallet.
     ApproveVouchers {
         /// How much.
@@ -62,6 +71,7 @@ impl PaymentCall {
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Relay(signed) => relay_name(signed.direction()),
+            Self::Bridge { .. } => "bridgeWithdrawal",
             Self::ApproveVouchers { .. } => "approve",
             Self::CreateVoucher { .. } => "createVoucher",
             Self::DepositFor { .. } => "depositFor",
@@ -76,6 +86,7 @@ impl PaymentCall {
         let coins = |amount: &u128| U256::from(deployment.unit().coins(*amount));
         let (to, data) = match self {
             Self::Relay(signed) => relay(signed, deployment)?,
+            Self::Bridge { route, signed } => route.withdrawal(signed, deployment)?,
             Self::ApproveVouchers { amount } => {
                 let spender = deployment.companion(VOUCHERS)?;
                 (deployment.token, CloudToken::approveCall { spender, value: coins(amount) }.abi_encode())

@@ -39,6 +39,7 @@ pub(crate) const GROUPS: [Group; 5] = [
             ("rollback", "Return to an earlier release"),
             ("deploy", "Keep the machines of a deployment file running"),
             ("volume", "Manage volumes and their backups"),
+            ("publish", "Publish a file or folder on IPFS"),
             ("address", "Manage public web addresses and domains"),
             ("docker-context", "Point your docker command at a rented machine"),
             ("mcp", "Serve machines to an AI agent over MCP"),

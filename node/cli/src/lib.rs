@@ -16,6 +16,7 @@
 mod ask;
 mod commands;
 mod completion;
+mod content;
 mod context;
 #[cfg(target_os = "linux")]
 pub mod devnet;

@@ -101,6 +101,7 @@ enum Command {
     /// Manage volumes: data that is backed up and outlives its machine.
     #[command(subcommand)]
     Volume(Box<volumes::Volumes>),
+    Publish(crate::commands::publish::Publish),
     /// Serve machines to an AI agent over MCP on stdio, within the budget of the token in `SUBLET_TOKEN`, or of the context.
     Mcp,
     /// Show balances, deposit, withdraw, and manage the wallet's keys.
@@ -306,6 +307,7 @@ impl Command {
             Self::Everyday(command) => command.run(context).await,
             Self::Address(command) => command.run(context).await,
             Self::Volume(command) => Box::pin(command.run(context)).await,
+            Self::Publish(command) => Box::pin(command.run(context)).await,
             Self::Mcp => Box::pin(mcp::run(context)).await,
             Self::Wallet(command) => Box::pin(command.run(context)).await,
             Self::Voucher(command) => Box::pin(command.run(context)).await,

@@ -88,6 +88,12 @@ impl Account {
         self.chain.validators().beacon_secret(&self.wallet, stake).await
     }
 
+    /// The key itself, for transactions on other chains.
+    #[must_use]
+    pub fn signer(&self) -> WalletSigner {
+        self.wallet.clone()
+    }
+
     /// Whether the key has anything to pay gas with, or needs nothing.
     pub async fn has_gas(&self) -> Result<bool, ChainError> {
         Ok(self.chain.gas().balance().await? > 0 || self.chain.gas().is_free().await?)

@@ -41,6 +41,10 @@ pub const RESERVATION_UNSERVED: &str = "reservation_unserved";
 pub const RESERVATION_RETURNED: &str = "reservation_returned";
 /// The token refuses a refund or pay that is due to this account.
 pub const PAYMENT_BLOCKED: &str = "payment_blocked";
+/// A transfer to or from another chain was not sent before its signature expired.
+pub const BRIDGE_EXPIRED: &str = "bridge_expired";
+/// The bridge has refunded a transfer that nobody has delivered.
+pub const BRIDGE_REFUNDED: &str = "bridge_refunded";
 /// The endpoint had pruned the logs of blocks that this node had not read.
 pub const EVENTS_MISSED: &str = "events_missed";
 

@@ -2,6 +2,7 @@
 
 mod effects;
 mod keys;
+mod spread;
 
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256, keccak256};
@@ -15,6 +16,7 @@ use sublet_contracts::{Application as Contract, Governance, IApplication, Treasu
 use sublet_infra::allot::Worker;
 use sublet_market::Token;
 
+pub(crate) use self::spread::spread;
 pub use self::{
     effects::effect,
     keys::{confidential_groups, keys},

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod application_host;
+mod bridge;
 mod causes;
 mod fees;
 mod maintenance;
@@ -19,7 +20,9 @@ use sublet_buyer::{Shortfall, fund::ending_in};
 use sublet_core::{EngineError, own_machine};
 use sublet_market::{LeaseState, REMADE, amount::format_duration};
 use sublet_provider::TRIAL_BOOT;
-use sublet_store::{ChainLease, Incident, JobHalt, Promise, Purchase, Store, StoreError, Workload};
+use sublet_store::{
+    BridgeTransfer, ChainLease, Incident, JobHalt, Promise, Purchase, Store, StoreError, Workload,
+};
 use sublet_volumes::volumes::{VolumePhase, VolumeStatus};
 use sublet_workloads::{
     deployments::{MachineState, Status},
@@ -33,8 +36,9 @@ use crate::{http::leases::Records, notices, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 20] = [
+pub(crate) const QUIET: [&str; 21] = [
     "asks_declined",
+    "bridge_pending",
     "copies_changing",
     "deployment_changing",
     "draining",
@@ -156,6 +160,7 @@ fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
 pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
     let store = records.store;
     let mut all: Vec<Condition> = store.all::<Incident>()?.into_iter().map(of_incident).collect();
+    all.extend(store.all::<BridgeTransfer>()?.iter().filter_map(bridge::of_transfer));
     for lease in store.all::<ChainLease>()?.iter().filter(|lease| lease.view.state == LeaseState::Active) {
         let key = lease.id.as_slice();
         if let Some(purchase) = store.get::<Purchase>(key)? {

@@ -9,6 +9,7 @@
 
 mod abuse;
 mod api;
+mod bridge;
 mod chain;
 mod cloudwatch;
 mod confidential;
@@ -51,6 +52,7 @@ pub(crate) use self::chain::WEI_PER_GWEI;
 pub use self::{
     abuse::{HistoryConfig, NewcomersConfig},
     api::{ApiConfig, ApiTlsConfig},
+    bridge::{BridgeConfig, BridgedChainConfig},
     chain::{ChainConfig, EMBEDDED},
     cloudwatch::CloudWatchConfig,
     confidential::{ConfidentialConfig, MinTcbConfig, TcbConfig},
@@ -153,6 +155,10 @@ pub struct Config {
     /// Deposits and withdrawals of wallets without gas. See `docs/workloads/paying.md`.
     #[serde(default)]
     pub gasless: GaslessConfig,
+    /// Routes to other chains, in place of those in the network file. See `docs/workloads/other-chains.md`.
+    pub bridge: Option<BridgeConfig>,
+    /// Serves the market's offers to the console that runs without a node. See `docs/start/console-without-a-node.md`.
+    pub offer_feed: Option<OfferFeedConfig>,
     /// Which confidential machines this node trusts, and whose keys it holds. See `docs/trust/confidential.md`.
     #[serde(default)]
     pub confidential: ConfidentialConfig,
@@ -191,6 +197,16 @@ pub struct MetricsConfig {
     #[serde(default)]
     #[schemars(extend("format" = "host name"))]
     pub hosts: Vec<String>,
+}
+
+/// `[offer_feed]`
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OfferFeedConfig {
+    /// The address that serves `/offers` to everybody over plain HTTP, such as `"127.0.0.1:8081"` behind a proxy with TLS. The
+    /// port must not be 0.
+    #[schemars(extend("format" = "IP address and port"))]
+    pub listen: SocketAddr,
 }
 
 impl Config {
@@ -252,6 +268,12 @@ impl Config {
         self.api.check()?;
         if self.metrics.as_ref().is_some_and(|metrics| metrics.listen.port() == 0) {
             return wrong("metrics.listen", "must name a port, for example \"127.0.0.1:9464\"");
+        }
+        if self.offer_feed.as_ref().is_some_and(|feed| feed.listen.port() == 0) {
+            return wrong("offer_feed.listen", "must name a port, for example \"127.0.0.1:8081\"");
+        }
+        if let Some(fault) = self.bridge.as_ref().and_then(BridgeConfig::fault) {
+            return wrong("bridge", fault);
         }
         self.market.check()?;
         self.price_feed.check()?;

@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     confidential,
-    config::{Config, OrchestratorConfig, OverflowConfig},
+    config::{BridgeConfig, Config, OrchestratorConfig, OverflowConfig},
     error::NodeError,
     state::ApiState,
 };
@@ -113,6 +113,9 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
         let engine =
             Orchestrator::new(&state.services.applications, workers, settings, home.clone(), stop.clone());
         tasks.spawn(engine.run(stop.clone()));
+        tasks.spawn(
+            Arc::clone(&state.services.credentials).show_certificate(section.application, stop.clone()),
+        );
     }
     Ok((state, tasks))
 }
@@ -135,7 +138,10 @@ fn assemble(
         )
     });
     let routes = section.and_then(|section| section.ingress.as_ref()?.routes(domains));
-    let gasless = config.gasless.settings(&config.chain);
+    let bridge = config.bridge.clone().or_else(|| BridgeConfig::of_network_file(home));
+    let gasless = config
+        .gasless
+        .settings(&config.chain, bridge.map(|it| it.settings(core.chain.deployment().chain_id)));
     let services = Services::new(
         &core,
         home,
@@ -217,6 +223,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
         tasks.spawn(state.sandboxes.clone().run(stop.clone()));
         tasks.spawn(Arc::clone(&services.jobs).run());
     }
+    tasks.spawn(Arc::clone(&services.bridge).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.sponsors).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.reserved).run(Arc::clone(buyer), stop.clone()));
     tasks.spawn(interruptions::run(Arc::clone(services), stop.clone()));

@@ -47,6 +47,10 @@ pub enum NodeError {
     Integrity(#[from] IntegrityError),
     #[error(transparent)]
     MetricsListener(#[from] metrics::http::BindError),
+    #[error(
+        "the offer feed cannot be served on {listen}: {source}; set offer_feed.listen to a free port, or remove it"
+    )]
+    OfferFeed { listen: std::net::SocketAddr, source: std::io::Error },
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),
     #[error(

@@ -42,6 +42,7 @@ pub mod metrics;
 pub mod node;
 mod notices;
 pub mod notify;
+mod offer_feed;
 pub mod precautions;
 pub mod price_feed;
 mod private_market;

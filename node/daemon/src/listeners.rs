@@ -14,13 +14,15 @@ use crate::{
     error::NodeError,
     http::{self as api, ApiListeners, Routes, listener, visitors::Visitors, waiting::Memory},
     metrics::{self, Metrics},
+    offer_feed,
     state::ApiState,
 };
 
-/// The listeners of the API and of the metrics.
+/// The listeners of the API, the metrics and the offer feed.
 pub(crate) struct Listeners {
     api: ApiListeners,
     metrics: Option<Arc<TcpListener>>,
+    offer_feed: Option<Arc<TcpListener>>,
     /// The host names that clients may use.
     hosts: Vec<String>,
     home: Home,
@@ -33,8 +35,12 @@ impl Listeners {
             Some(section) => Some(Arc::new(metrics::http::bind(section.listen).await?)),
             None => None,
         };
+        let offer_feed = match &config.offer_feed {
+            Some(section) => Some(Arc::new(offer_feed::bind(section.listen).await?)),
+            None => None,
+        };
         let hosts = config.metrics.as_ref().map_or_else(Vec::new, |section| section.hosts.clone());
-        Ok(Self { api, metrics, hosts, home: home.clone() })
+        Ok(Self { api, metrics, offer_feed, hosts, home: home.clone() })
     }
 
     /// Serves in `tasks` until `stop`, and returns the API's address.
@@ -49,6 +55,15 @@ impl Listeners {
         let p2p = state.core.p2p.clone();
         if !state.buyer.is_passive() {
             tasks.spawn(e2b::run(state.sandboxes.clone(), self.home.clone(), stop.clone()));
+        }
+        if let Some(socket) = self.offer_feed.clone() {
+            let visitors = Visitors::public(metrics.requests_of("offers"));
+            tasks.spawn(listener::serve(
+                socket,
+                offer_feed::routes(Arc::clone(&state.core)),
+                visitors,
+                stop.clone(),
+            ));
         }
         let (routes, poller) = api::node_routes(state, stop)?;
         tasks.spawn(poller);

@@ -145,7 +145,11 @@ fn take_request(
                 moves::answer_with(&mut stream, &reply).await;
             }
             Some(Request::Inquiry(
-                inquiry @ (Inquiry::RelayQuote(_) | Inquiry::Relay(_) | Inquiry::EndSponsored { .. }),
+                inquiry @ (Inquiry::RelayQuote(_)
+                | Inquiry::Relay(_)
+                | Inquiry::BridgeQuote { .. }
+                | Inquiry::Bridge(_)
+                | Inquiry::EndSponsored { .. }),
             )) => {
                 lanes.relays.spawn(node, &going, async move {
                     let reply = Box::pin(services.gasless.answer(node, inquiry)).await;

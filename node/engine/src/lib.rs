@@ -34,6 +34,7 @@ use sublet_network::{
     routes::{RouteSettings, Routes},
 };
 use sublet_payments::{
+    bridge::Bridge,
     gasless::{Gasless, GaslessSettings},
     reserved::Reserved,
     sponsors::Sponsors,
@@ -83,6 +84,8 @@ pub struct Services {
     pub allowances: Allowances,
     /// Deposits and withdrawals through relayers.
     pub gasless: Arc<Gasless>,
+    /// Deposits from other chains, and withdrawals to them.
+    pub bridge: Arc<Bridge>,
     /// Vouchers.
     pub sponsors: Arc<Sponsors>,
     /// Reserved capacity.
@@ -116,6 +119,7 @@ impl Services {
         let listener = Arc::clone(&workers);
         let uptime = Arc::new(UptimeService::new(Arc::clone(core), move |heard| listener.hear(heard)));
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
+        let bridge = gasless.bridge.clone();
         let gasless = Gasless::new(core, gasless);
         let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
         let reserved = Reserved::new(core, buying.floor);
@@ -159,6 +163,7 @@ impl Services {
             jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: provider.clone().zip(ingress).map(|(it, settings)| Routes::new(core, it, settings)),
+            bridge: Arc::new(Bridge::new(Arc::clone(core), Arc::clone(&gasless), bridge)),
             anchors: Arc::new(Anchors::new(Arc::clone(core))),
             receipts: Receipts::new(Arc::clone(core), Arc::clone(&buyer)),
             migrations: Migrations::new(Arc::clone(core), Arc::clone(&buyer), host),

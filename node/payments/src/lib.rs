@@ -1,5 +1,7 @@
-//! Further ways to pay: through relayers ([`gasless`]), with vouchers ([`sponsors`]), and in advance ([`reserved`]).
+//! Further ways to pay: through relayers ([`gasless`]), from other chains ([`bridge`]), with vouchers ([`sponsors`]), and in
+//! advance ([`reserved`]).
 
+pub mod bridge;
 pub mod gasless;
 pub mod reserved;
 pub mod sponsors;

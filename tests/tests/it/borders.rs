@@ -16,7 +16,7 @@ const FLOORS: [&[&str]; 19] = [
     &["sublet-aws-settings"],
     &["sublet-cloud-aws"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus", "sublet-signer-kms"],
-    &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup"],
+    &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup", "sublet-ipfs"],
     &["sublet-runtime", "sublet-embedded"],
     &["sublet-core"],
     &["sublet-buyer", "sublet-provider"],

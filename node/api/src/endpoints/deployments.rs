@@ -7,6 +7,7 @@ use crate::{
     deployments::{DeploymentInfo, Document, PlanInfo, TakeOver},
     extras::{FullDeployment, FullPlan},
     infra::{ApplicationInfo, ApplicationStatus, CastVote},
+    spread::{Spread, SpreadRequest},
     types::{InfraTransaction, Transaction},
 };
 
@@ -22,6 +23,13 @@ endpoints! {
     /// - response: `[{"name","application","version","epoch"}]`, oldest first
     /// - command: `sublet infra status`
     applications(): GET "/v1/applications", needs Read => Json Vec<ApplicationInfo>;
+
+    /// How an application's workers are spread over accounts, operators, regions and clouds
+    /// - request: `{"issuers":["did:…"]}`, whose credentials count
+    /// - response: `{"workers","accounts","operators","regions","clouds","unverified"}`; each share is `{"value","workers"}`
+    /// - command: `sublet infra spread`
+    application_spread(address: Address): POST "/v1/applications/{address}/spread",
+        needs Trade, body SpreadRequest => Json Spread;
 
     /// An application: its document, workers, hosts and votes
     /// - response: `{"application", "name", "version", "epoch", "epoch_since", "pot", "pay", "document", "workers":[{"name",

@@ -57,7 +57,8 @@ impl PaymentsClient<'_> {
         let deposits = self.0.deployment().companion(DEPOSITS)?;
         let nonce = order.deposit_digest(&self.0.domain());
         let state = authorizationStateCall { authorizer: order.owner, nonce };
-        if self.0.token().optional_of_token("the token's authorizationState", state).await?.is_some() {
+        let token = self.0.deployment().token;
+        if self.0.rpc().optional_view("the token's authorizationState", token, state).await?.is_some() {
             let authorization = ReceiveWithAuthorization {
                 from: order.owner,
                 to: deposits,
@@ -66,7 +67,7 @@ impl PaymentsClient<'_> {
                 validBefore: U256::from(order.valid_until).saturating_add(U256::ONE),
                 nonce,
             };
-            let digest = self.0.token().token_digest(authorization.eip712_hash_struct()).await?;
+            let digest = self.0.rpc().token_digest(token, authorization.eip712_hash_struct()).await?;
             return Ok(Some(DepositDigests::Authorization(digest)));
         }
         let permit = self.0.token().permit_for(deposits, order.total(), order.valid_until).await?;
@@ -89,7 +90,16 @@ impl PaymentsClient<'_> {
             Direction::Deposit => self.0.deployment().companion(DEPOSITS).map(drop)?,
             Direction::Withdrawal => self.0.deployment().require_current()?,
         }
-        let wei = self.0.gas().price_of_work(Work::of_relay(direction)).await?;
+        self.fee_for(Work::of_relay(direction), native_price).await
+    }
+
+    /// The same for a withdrawal to another chain.
+    pub async fn bridge_fee(self, native_price: u128) -> Result<u128, ChainError> {
+        self.fee_for(Work::BRIDGE, native_price).await
+    }
+
+    async fn fee_for(self, work: Work, native_price: u128) -> Result<u128, ChainError> {
+        let wei = self.0.gas().price_of_work(work).await?;
         let cost: u128 = (U256::from(wei) * U256::from(native_price) / U256::from(WEI)).saturating_to();
         Ok(self.0.deployment().unit().coins(cost).saturating_add(1))
     }

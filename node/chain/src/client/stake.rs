@@ -53,6 +53,9 @@ pub(super) async fn at_stake(chain: &Chain, call: &Call, price: u128) -> Result<
         }
         Call::Sponsored { inner, .. } => return Box::pin(at_stake(chain, inner, price)).await,
         Call::Payment(PaymentCall::Relay(signed)) => chain.deployment().unit().base_units(signed.order.fee),
+        Call::Payment(PaymentCall::Bridge { signed, .. }) => {
+            chain.deployment().unit().base_units(signed.order.relay_fee)
+        }
         // What costs more than it brings is not worth it.
         Call::Trust(call) | Call::Trust2(call) => call.worth(),
         _ => 0,

@@ -10,7 +10,11 @@ use alloy::{
 use alloy_primitives::{Address, B256, U256, keccak256};
 use sublet_contracts::CloudToken;
 
-use crate::{client::Chain, error::ChainError, rpc::Refusal};
+use crate::{
+    client::Chain,
+    error::ChainError,
+    rpc::{Refusal, Rpc},
+};
 
 /// The type that ERC-2612 has signed.
 const PERMIT: &str = "Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)";
@@ -50,38 +54,15 @@ impl TokenClient<'_> {
     ) -> Result<Option<B256>, ChainError> {
         let what = "the token's nonces";
         let owner = self.0.address();
-        let Some(pending) = self.optional_of_token(what, CloudToken::noncesCall { owner }).await? else {
+        let token = self.0.deployment().token;
+        let Some(pending) = self.0.rpc().optional_view(what, token, CloudToken::noncesCall { owner }).await?
+        else {
             return Ok(None);
         };
         // The pending state of a node that lags lacks the last deposit.
-        let nonce = pending
-            .max(self.0.rpc().view(what, self.0.deployment().token, CloudToken::noncesCall { owner }).await?);
+        let nonce = pending.max(self.0.rpc().view(what, token, CloudToken::noncesCall { owner }).await?);
         let permit = (keccak256(PERMIT), owner, spender, U256::from(coins), nonce, U256::from(deadline));
-        self.token_digest(keccak256(permit.abi_encode())).await.map(Some)
-    }
-
-    /// The digest of a struct in the token's EIP-712 domain.
-    pub(super) async fn token_digest(self, hash_struct: B256) -> Result<B256, ChainError> {
-        let token = self.0.deployment().token;
-        let call = CloudToken::DOMAIN_SEPARATORCall {};
-        let separator = self.0.rpc().view("the token's DOMAIN_SEPARATOR", token, call).await?;
-        Ok(keccak256([&[0x19, 0x01], separator.as_slice(), hash_struct.as_slice()].concat()))
-    }
-
-    /// A view of the token in the pending state; `None` if it has no such function.
-    pub(super) async fn optional_of_token<C: SolCall>(
-        self,
-        what: &'static str,
-        call: C,
-    ) -> Result<Option<C::Return>, ChainError> {
-        let request =
-            TransactionRequest::default().to(self.0.deployment().token).input(call.abi_encode().into());
-        let asked = self.0.rpc().provider().call(request).block(BlockId::pending());
-        match self.0.rpc().ask_plainly("eth_call", asked).await? {
-            Ok(answer) => Ok(C::abi_decode_returns(&answer).ok()),
-            Err(Refusal { reverted: true, .. }) => Ok(None),
-            Err(Refusal { reason, .. }) => Err(ChainError::Decode { what, reason }),
-        }
+        self.0.rpc().token_digest(token, keccak256(permit.abi_encode())).await.map(Some)
     }
 
     /// How much the Market may take from the wallet of `owner`, in base units.
@@ -105,6 +86,31 @@ impl TokenClient<'_> {
             .with_input(CloudToken::transferCall { to, value: U256::ZERO }.abi_encode());
         let call = self.0.rpc().provider().call(request).block(BlockId::latest());
         Ok(self.0.rpc().ask_plainly("eth_call", call).await?.is_err_and(|refusal| refusal.reverted))
+    }
+}
+
+impl Rpc {
+    /// The digest of a struct in a token's EIP-712 domain.
+    pub(crate) async fn token_digest(&self, token: Address, hash_struct: B256) -> Result<B256, ChainError> {
+        let call = CloudToken::DOMAIN_SEPARATORCall {};
+        let separator = self.view("the token's DOMAIN_SEPARATOR", token, call).await?;
+        Ok(keccak256([&[0x19, 0x01], separator.as_slice(), hash_struct.as_slice()].concat()))
+    }
+
+    /// A view in the pending state; `None` if the contract has no such function.
+    pub(crate) async fn optional_view<C: SolCall>(
+        &self,
+        what: &'static str,
+        contract: Address,
+        call: C,
+    ) -> Result<Option<C::Return>, ChainError> {
+        let request = TransactionRequest::default().to(contract).input(call.abi_encode().into());
+        let asked = self.provider().call(request).block(BlockId::pending());
+        match self.ask_plainly("eth_call", asked).await? {
+            Ok(answer) => Ok(C::abi_decode_returns(&answer).ok()),
+            Err(Refusal { reverted: true, .. }) => Ok(None),
+            Err(Refusal { reason, .. }) => Err(ChainError::Decode { what, reason }),
+        }
     }
 }
 

@@ -23,6 +23,7 @@ pub(super) const GIFT: Work = Work { new_accounts: 1, execution: 20_000, ..Work:
 pub(super) fn kind_of(call: &Call) -> (Purpose, Work) {
     match call {
         Call::Payment(PaymentCall::Relay(signed)) => (Purpose::Relay, Work::of_relay(signed.direction())),
+        Call::Payment(PaymentCall::Bridge { .. }) => (Purpose::Relay, Work::BRIDGE),
         Call::Settle { .. } | Call::SettleAll { .. } => (Purpose::Settlement, SETTLEMENT),
         Call::Sponsored { inner, .. } => kind_of(inner),
         _ => (Purpose::Lease, LEASE_CALL),
@@ -35,6 +36,7 @@ impl Call {
     pub fn is_for_other(&self, key: Address, maker: Address) -> bool {
         match self {
             Self::For { .. } | Self::Payment(PaymentCall::Relay(_)) => true,
+            Self::Payment(PaymentCall::Bridge { signed, .. }) => signed.order.owner != key,
             Self::Sponsored { call, inner, .. } => call.call.from != key || inner.is_for_other(key, maker),
             Self::Settle { bid, .. } => bid.order.buyer != maker,
             Self::SettleAll { trades } => trades.iter().any(|(bid, _)| bid.order.buyer != maker),
@@ -81,6 +83,7 @@ fn unwrapped(call: &Call) -> (u64, Option<Call>) {
             RelayProof::End { end, .. } => (signed.order.valid_until, Some(end.into())),
             _ => (signed.order.valid_until, None),
         },
+        Call::Payment(PaymentCall::Bridge { signed, .. }) => (signed.order.valid_until.into(), None),
         plain => (u64::MAX, Some(plain.clone())),
     }
 }

@@ -140,7 +140,7 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     let traits = args.traits.into_iter().chain(args.start.gpu.model_trait()).collect();
     let traits = values::with_uptime(traits, args.uptime)?;
     let unit = args.start.gpu.unit(args.unit.resources());
-    let mut request = QuoteRequest::new(unit, args.start.image()?, traits, args.duration);
+    let mut request = QuoteRequest::new(unit, args.start.image().await?, traits, args.duration);
     request.units = Some(args.units);
     let snapshot = args.from_snapshot.open(context, &mut request).await?;
     let max_rate = price_limit::in_tokens(context, args.max_rate).await?;

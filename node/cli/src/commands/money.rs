@@ -109,7 +109,7 @@ pub(crate) async fn withdraw(
 }
 
 /// What can be withdrawn now: whole coins of the token.
-fn all_free(wallet: &Wallet) -> Result<u128, Refused> {
+pub(super) fn all_free(wallet: &Wallet) -> Result<u128, Refused> {
     let reserved = wallet.reserved.unwrap_or_default();
     let token = Token::adopted();
     match token.base_units(token.coins(wallet.free.0.saturating_sub(reserved.0))) {
@@ -123,7 +123,7 @@ fn all_free(wallet: &Wallet) -> Result<u128, Refused> {
 }
 
 /// What a withdrawal does to offers of this node that count now.
-fn silenced(wallet: &Wallet, offers: &[OfferInfo], amount: u128) -> Option<String> {
+pub(super) fn silenced(wallet: &Wallet, offers: &[OfferInfo], amount: u128) -> Option<String> {
     let free = wallet.free.0;
     let rest = free.checked_sub(amount)?;
     let needed = |offer: &OfferInfo| {

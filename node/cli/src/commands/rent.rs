@@ -98,7 +98,7 @@ impl Rent {
         traits.extend(self.start.gpu.model_trait());
         let traits = values::with_uptime(traits, self.uptime)?;
         let unit = self.start.gpu.unit(self.unit.resources());
-        let mut request = QuoteRequest::new(unit, self.start.image()?, traits, self.duration);
+        let mut request = QuoteRequest::new(unit, self.start.image().await?, traits, self.duration);
         let snapshot = self.from_snapshot.open(context, &mut request).await?;
         let (bid, funds) = match self.reservation(&client, &request, snapshot.as_ref(), &policy).await? {
             Some(paid) => self.plan_reserved(context, &client, &paid).await?,

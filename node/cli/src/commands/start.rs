@@ -20,7 +20,17 @@ use sublet_market::{
 };
 
 use super::{confidential::ConfidentialArgs, credential::RequireArgs, gpu::GpuArgs};
-use crate::{context::Context, output::note, values};
+use sublet_base::reach::Reach;
+use sublet_infra::specification::over_http;
+use sublet_ipfs::ContentAddress;
+
+use crate::{
+    content::{self, GatewayArgs},
+    context::Context,
+    offline::reach::reach_of_url,
+    output::note,
+    values,
+};
 
 /// The private parts of a bid.
 #[derive(Debug, clap::Args)]
@@ -41,14 +51,16 @@ pub(crate) struct StartArgs {
     pub(crate) gpu: GpuArgs,
     #[command(flatten)]
     require: RequireArgs,
-    /// Image to boot: one that offers name (`image=…`), or a disk of your own by its address, `https://…`, with
-    /// --image-sha256.
+    /// Image to boot: one that offers name (`image=…`), or a disk of your own by its address: `ipfs://CID`, or `https://…`
+    /// with --image-sha256.
     #[arg(long, default_value = "tiny", value_name = "NAME|URL", help_heading = "Machine")]
     #[arg(default_value_if("confidential", "true", confidential::IMAGE))]
     image: String,
     /// SHA-256 of the disk that --image names by its address, as `sha256sum` prints it.
     #[arg(long, value_parser = values::sha256, value_name = "HEX", help_heading = "Machine")]
     image_sha256: Option<String>,
+    #[command(flatten, next_help_heading = "Machine")]
+    gateway: GatewayArgs,
     /// The machine's name, for commands and as its host name; by default made from the lease's id.
     #[arg(long, value_parser = host_name, value_name = "NAME", help_heading = "Machine")]
     name: Option<String>,
@@ -144,8 +156,30 @@ impl StartArgs {
         Ok(policy)
     }
 
-    /// The image as a manifest names it.
-    pub(crate) fn image(&self) -> anyhow::Result<String> {
+    /// The image as a manifest names it. A content address becomes the gateway's URL, pinned to the bytes that the CID names.
+    pub(crate) async fn image(&self) -> anyhow::Result<String> {
+        if !content::is_address(&self.image) {
+            return self.named_image();
+        }
+        let sum = format!("{:x}", self.gateway.sha256(&self.image).await?);
+        ensure!(
+            self.image_sha256.as_ref().is_none_or(|given| *given == sum),
+            "{} has the SHA-256 {sum}: correct --image-sha256, or leave it out",
+            self.image
+        );
+        let gateway = self.gateway.gateway()?;
+        if reach_of_url(gateway.url()) <= Reach::Host {
+            note(
+                "warning: providers on other hosts cannot load the disk from your own gateway: name a public one with --ipfs-gateway",
+            );
+        }
+        let address = self.image.parse::<ContentAddress>()?.to_string();
+        let image = format!("{}@sha256:{sum}", over_http(&address, Some(gateway.url())).unwrap_or_default());
+        check_image(&image).with_context(|| format!("--image {} cannot be booted", self.image))?;
+        Ok(image)
+    }
+
+    fn named_image(&self) -> anyhow::Result<String> {
         let pin = self.image_sha256.as_ref().map(|sum| format!("@sha256:{sum}")).unwrap_or_default();
         let image = format!("{}{pin}", self.image);
         check_image(&image).with_context(|| format!("--image {} cannot be booted", self.image))?;
@@ -258,7 +292,7 @@ mod tests {
         let sum = "0f".repeat(32);
         let image = |image: &str, sum: Option<&str>| {
             let (image, image_sha256) = (image.to_owned(), sum.map(str::to_owned));
-            StartArgs { image, image_sha256, ..args() }.image().map_err(|error| format!("{error:#}"))
+            StartArgs { image, image_sha256, ..args() }.named_image().map_err(|error| format!("{error:#}"))
         };
         assert_eq!(image("debian-12", None).unwrap(), "debian-12");
         let own = format!("https://example.org/a.qcow2@sha256:{sum}");

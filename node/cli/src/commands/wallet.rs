@@ -7,7 +7,10 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use sublet_api::{extras::FullPoints, private_market::names, types};
 
-use super::money::{self, Move};
+use super::{
+    bridge::{self, BridgeArgs},
+    money::{self, Move},
+};
 use crate::{
     ask::confirm,
     context::Context,
@@ -56,17 +59,27 @@ pub(crate) enum Wallet {
     History(History),
     /// Deposit tokens from the wallet into the Market.
     ///
-    /// Bids and bonds are paid from this balance. Does not need a running node.
+    /// Bids and bonds are paid from this balance. Needs a running node only with --from.
+    #[command(group = clap::ArgGroup::new("other_chain").arg("from"))]
     Deposit {
         /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
         amount: u128,
+        /// Pay from the wallet on another chain, through the bridge that the network file names.
+        #[arg(long, value_name = "CHAIN", help_heading = "Other chains")]
+        from: Option<String>,
+        #[command(flatten)]
+        bridge: BridgeArgs,
+        /// Skip the confirmation of a deposit from another chain.
+        #[arg(long, short)]
+        yes: bool,
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
     /// Withdraw free tokens from the Market to the wallet.
     ///
-    /// Does not need a running node.
+    /// Needs a running node only with --to.
+    #[command(group = clap::ArgGroup::new("other_chain").arg("to"))]
     Withdraw {
         /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT", required_unless_present = "all")]
@@ -74,7 +87,12 @@ pub(crate) enum Wallet {
         /// Withdraw the whole free balance.
         #[arg(long, conflicts_with = "amount")]
         all: bool,
-        /// Skip the confirmation when the withdrawal would leave this node's offers unfunded.
+        /// Pay to the wallet on another chain, through the bridge that the network file names.
+        #[arg(long, value_name = "CHAIN", help_heading = "Other chains")]
+        to: Option<String>,
+        #[command(flatten)]
+        bridge: BridgeArgs,
+        /// Skip the confirmation when the withdrawal goes to another chain, or would leave this node's offers unfunded.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
@@ -172,7 +190,13 @@ impl Wallet {
             }
             Self::Balance => money::balance(context).await,
             Self::History(history) => history.run(context).await,
-            Self::Deposit { amount, passphrase } => {
+            Self::Deposit { amount, from: Some(chain), bridge, yes, .. } => {
+                bridge::deposit(context, chain, amount, &bridge, yes).await
+            }
+            Self::Withdraw { amount, to: Some(chain), bridge, yes, .. } => {
+                bridge::withdraw(context, chain, amount, &bridge, yes).await
+            }
+            Self::Deposit { amount, passphrase, .. } => {
                 money::make(context, &passphrase, Move::Deposit(amount)).await
             }
             Self::Withdraw { amount, yes, passphrase, .. } => {

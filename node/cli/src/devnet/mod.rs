@@ -203,6 +203,9 @@ impl<C: DevChain> Devnet<C> {
             deployment: self.deployment.clone(),
             faucet: None,
             explorer: None,
+            offer_feeds: Vec::new(),
+            console: None,
+            bridge: None,
         };
         let identity = first.home().node_identity().map_err(SetupError::from)?;
         NetworkFile::sign(network, &identity)?.write(&self.network_file())?;

@@ -6,7 +6,10 @@ use std::fmt;
 use alloy_primitives::{Address, B256};
 use clap::Args;
 use serde::Serialize;
-use sublet_api::types::{Change, LeaseInfo, Role};
+use sublet_api::{
+    bridge::{BridgeDirection, TransferInfo, TransferState},
+    types::{Change, LeaseInfo, Role},
+};
 use sublet_chain::Transfer;
 use sublet_market::{
     LoggedEvent,
@@ -16,7 +19,7 @@ use sublet_market::{
 
 use super::{bill::current, network_source};
 use crate::{
-    context::Context,
+    context::{Context, optional},
     output::{Room, or_empty},
     table::Table,
     target::Leases,
@@ -51,6 +54,9 @@ struct Movement {
     /// Where the transaction can be seen.
     #[serde(skip_serializing_if = "Option::is_none")]
     url: Option<String>,
+    /// The transfer to or from another chain that it is a part of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bridge: Option<TransferInfo>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -72,6 +78,8 @@ enum What {
     BondReturned,
     /// Pay for a machine.
     Earned,
+    /// A transfer to or from another chain that has moved nothing on the market's.
+    Bridge,
 }
 
 impl fmt::Display for What {
@@ -87,6 +95,7 @@ impl fmt::Display for What {
             Self::Bond => "bond locked",
             Self::BondReturned => "bond returned",
             Self::Earned => "earned",
+            Self::Bridge => "bridge",
         })
     }
 }
@@ -96,9 +105,9 @@ impl History {
         let chain = context.reader().await?;
         let (maker, market) = (context.maker().await?, chain.deployment().market);
         // A new home has no leases, and nothing that remembers any.
-        let leases = match Leases::open(context).await {
-            Ok(leases) => current(&leases, &chain).await?,
-            Err(_) if !context.home.store().exists() => Vec::new(),
+        let (leases, bridged) = match Leases::open(context).await {
+            Ok(leases) => (current(&leases, &chain).await?, bridge_transfers(&leases).await?),
+            Err(_) if !context.home.store().exists() => (Vec::new(), Vec::new()),
             Err(error) => return Err(error),
         };
         let transfers = chain.history().transfers(maker).await?;
@@ -107,18 +116,65 @@ impl History {
             None => transfers.iter().map(|moved| of_wallet(moved, maker, Some(market))).collect(),
         };
         all.extend(leases.iter().flat_map(of_lease));
+        bridged.into_iter().for_each(|transfer| add_bridged(&mut all, transfer));
         all.sort_by_key(|movement| movement.at);
         all.reverse();
         all.truncate(self.limit.unwrap_or(usize::MAX));
         if let Some(explorer) =
             network_source::of_node(context, "").await.ok().and_then(|file| file.network.explorer)
         {
-            for movement in &mut all {
+            for movement in all.iter_mut().filter(|movement| movement.what != What::Bridge) {
                 movement.url = Some(format!("{}/tx/{}", explorer.trim_end_matches('/'), movement.tx));
             }
         }
         context.output.print(&all, |all| if self.csv { csv(all) } else { list(context.room(), all) })
     }
+}
+
+async fn bridge_transfers(leases: &Leases) -> anyhow::Result<Vec<TransferInfo>> {
+    match leases {
+        // A node of 0.2.0 lacks the route.
+        Leases::Node(client) => Ok(optional(client.bridge()).await.unwrap_or_default().transfers),
+        Leases::Stored(stored) => stored.bridge_transfers(),
+    }
+}
+
+/// Marks the rows of a transfer's transactions on the market's chain. A transfer without any gets a row of its own.
+fn add_bridged(all: &mut Vec<Movement>, transfer: TransferInfo) {
+    let is_deposit = transfer.direction == BridgeDirection::Deposit;
+    let is_its = |row: &&mut Movement| [transfer.sent_tx, transfer.final_tx].contains(&Some(row.tx));
+    let mut is_listed = false;
+    for row in all.iter_mut().filter(is_its) {
+        if is_deposit {
+            row.what = What::Deposit;
+        }
+        row.bridge = Some(transfer.clone());
+        is_listed = true;
+    }
+    if !is_listed {
+        all.push(Movement {
+            at: transfer.created_at,
+            what: What::Bridge,
+            wallet: Change::default(),
+            market: Change::default(),
+            lease: None,
+            with: None,
+            tx: transfer.sent_tx.unwrap_or_default(),
+            url: None,
+            bridge: Some(transfer),
+        });
+    }
+}
+
+/// Such as `20 USDC from base: under way`.
+fn bridge_text(transfer: &TransferInfo) -> String {
+    let way = if transfer.direction == BridgeDirection::Deposit { "from" } else { "to" };
+    let state = if transfer.state == TransferState::Arrived {
+        String::new()
+    } else {
+        format!(": {}", transfer.state)
+    };
+    format!("{} {way} {}{state}", transfer.amount.about(), transfer.chain)
 }
 
 /// Joins the wallet's transfers with those of its account in the Market. They differ where others take part: a relayer's fee, a
@@ -169,6 +225,7 @@ fn of_wallet(moved: &Transfer, maker: Address, market: Option<Address>) -> Movem
         with,
         tx: moved.tx,
         url: None,
+        bridge: None,
     }
 }
 
@@ -179,7 +236,17 @@ fn of_lease(lease: &LeaseInfo) -> Vec<Movement> {
     for LoggedEvent { event, timestamp, tx, .. } in &lease.events {
         for (what, market) in by_kind(&sublet_daemon::bill::movements_of(lease, event)) {
             let (at, tx, lease) = (*timestamp, *tx, Some(lease.id));
-            all.push(Movement { at, what, wallet: Change::default(), market, lease, with, tx, url: None });
+            all.push(Movement {
+                at,
+                what,
+                wallet: Change::default(),
+                market,
+                lease,
+                with,
+                tx,
+                url: None,
+                bridge: None,
+            });
         }
     }
     all
@@ -212,9 +279,14 @@ fn list(room: Room, all: &[Movement]) -> String {
         .column("what", |one| one.what)
         .column("wallet", |one| one.wallet.write(about))
         .column("market", |one| one.market.write(about))
+        .column("other chain", |one| or_empty(one.bridge.as_ref().map(bridge_text)))
+        .only_if(all.iter().any(|one| one.bridge.is_some()))
         .optional("lease", 3, |one| or_empty(one.lease.map(|lease| room.hex(lease))))
         .optional("with", 1, |one| or_empty(one.with.map(|with| room.account(with))))
         .optional("transaction", 2, |one| {
+            if one.tx.is_zero() {
+                return String::new();
+            }
             one.url.clone().filter(|_| room.is_wide()).unwrap_or(room.hex(one.tx))
         })
         .or("no transfers yet")

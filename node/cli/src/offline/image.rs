@@ -19,6 +19,7 @@ use sublet_adapter_hypervisor::{
 use sublet_daemon::{backend::default_images, config::Config};
 
 use crate::{
+    content::{self, GatewayArgs},
     context::Context,
     output::{note, or_empty},
     table::{Facts, Table},
@@ -91,13 +92,15 @@ enum Action {
 struct ImportArgs {
     /// The disk or container image to import.
     ///
-    /// A disk is a qcow2 or raw file, or its URL (https://…). A container image is `oci:REF` as for `docker run`
+    /// A disk is a qcow2 or raw file, its URL (https://…), or ipfs://CID. A container image is `oci:REF` as for `docker run`
     /// (`oci:nginx:1.27`), `oci-layout:DIR[:TAG]`, `docker-archive:FILE` from `docker save`, or `oci-archive:FILE`.
     #[arg(value_name = "SOURCE")]
     source: String,
     /// The file's published SHA-256; required for a URL.
     #[arg(long, value_parser = values::sha256, value_name = "HEX")]
     sha256: Option<String>,
+    #[command(flatten)]
+    gateway: GatewayArgs,
     /// The image's name; by default the file name.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -182,6 +185,9 @@ async fn import(dir: &Path, qemu_img: PathBuf, args: ImportArgs) -> anyhow::Resu
             "a download needs --sha256: use the checksum that is published beside the file"
         );
         fetch(&args.source, download.as_file_mut()).await?;
+        download.path().to_owned()
+    } else if content::is_address(&args.source) {
+        args.gateway.save(&args.source, download.path()).await?;
         download.path().to_owned()
     } else {
         PathBuf::from(&args.source)

@@ -36,7 +36,7 @@ mod node_rpc;
 pub(crate) mod notify;
 pub(crate) mod provide;
 mod public_faucet;
-mod reach;
+pub(crate) mod reach;
 mod reader;
 pub(crate) mod rented;
 mod restart;

@@ -12,7 +12,7 @@ use sublet_base::reach::Reach;
 use sublet_chain::{
     ChainError, ChainOptions, Check, DeployOptions, Deployment, FAUCET_GAS_WEI, check_deployment, gas_money,
 };
-use sublet_daemon::config::Config;
+use sublet_daemon::config::{BridgeConfig, Config};
 use sublet_keys::{Stored, passphrase::Passphrase};
 
 use super::{
@@ -82,6 +82,15 @@ pub(crate) struct Create {
     /// URL of a block explorer that shows transactions at /tx/HASH.
     #[arg(long, value_name = "URL")]
     explorer: Option<String>,
+    /// URL of a peer's `[offer_feed]`, from which the console without a node gets the offers (repeatable).
+    #[arg(long, value_name = "URL")]
+    offer_feed: Vec<String>,
+    /// CID of the console that runs without a node.
+    #[arg(long, value_name = "CID")]
+    console: Option<String>,
+    /// TOML file with a `[bridge]` section, which names the routes to other chains.
+    #[arg(long, value_name = "FILE")]
+    bridge: Option<PathBuf>,
     /// The file to write.
     #[arg(long, value_name = "FILE", default_value = "network.json")]
     out: PathBuf,
@@ -125,6 +134,7 @@ impl NetworkCommand {
 
 impl Create {
     async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let bridge = self.bridge.as_deref().map(read_bridge).transpose()?;
         let typed = if context.home.has_node() { None } else { self.settle(context).await? };
         let config = Config::load(&context.home)?;
         if !config.chain.deployment.exists() {
@@ -158,6 +168,9 @@ impl Create {
             deployment,
             faucet: self.faucet,
             explorer: self.explorer,
+            offer_feeds: self.offer_feed,
+            console: self.console.map(|cid| cid.trim_start_matches("ipfs://").to_owned()),
+            bridge,
         };
         let file = NetworkFile::sign(network, &context.home.node_identity()?)
             .context("the network file is not written")?;
@@ -214,6 +227,19 @@ impl Create {
     }
 }
 
+fn read_bridge(path: &Path) -> anyhow::Result<BridgeConfig> {
+    #[derive(serde::Deserialize)]
+    struct File {
+        bridge: BridgeConfig,
+    }
+    let file = toml::from_str::<File>(&values::read_text(path, network_file::MAX_BYTES)?);
+    let bridge = file.with_context(|| format!("cannot read [bridge] in {}", path.display()))?.bridge;
+    match bridge.fault() {
+        Some(fault) => bail!("[bridge] in {} {fault}", path.display()),
+        None => Ok(bridge),
+    }
+}
+
 fn is_local_peer(address: &str) -> bool {
     reach_of_peer(address) <= Reach::Host
 }
@@ -244,6 +270,7 @@ fn written(file: &NetworkFile, out: &Path) -> String {
 }
 
 fn describe(NetworkFile { network, publisher, .. }: &NetworkFile) -> Facts {
+    let bridged = network.bridge.iter().flat_map(|bridge| &bridge.chains);
     Facts::of("network", &network.name)
         .row("publisher", publisher)
         .row("chain", format!("{} at {}", network.deployment.chain_id, network.rpc_urls.join(", ")))
@@ -251,6 +278,9 @@ fn describe(NetworkFile { network, publisher, .. }: &NetworkFile) -> Facts {
         .row("peers", network.bootstrap.join(", "))
         .rows("faucet", &network.faucet)
         .rows("explorer", &network.explorer)
+        .rows("offer feed", &network.offer_feeds)
+        .rows("console", network.console.iter().map(|cid| format!("ipfs://{cid}")))
+        .rows("bridge to", bridged.map(|(name, chain)| format!("{name} (chain {})", chain.chain_id)))
 }
 
 /// What one endpoint says of the market.

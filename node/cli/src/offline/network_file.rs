@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError, write_atomic};
 use sublet_base::text_file;
 use sublet_chain::Deployment;
+use sublet_daemon::config::BridgeConfig;
 use sublet_market::text::is_deceptive;
 use sublet_p2p::node_key;
 
@@ -44,6 +45,15 @@ pub struct Network {
     /// Web site that shows the chain's transactions, at `/tx/HASH` (EIP-3091).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explorer: Option<String>,
+    /// Peers that serve the market's offers over HTTP, at `/offers`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub offer_feeds: Vec<String>,
+    /// The CID of the console that runs without a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub console: Option<String>,
+    /// The routes to other chains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bridge: Option<BridgeConfig>,
 }
 
 /// A network and who vouches for it.
@@ -104,10 +114,20 @@ impl Network {
             return wrong("rpc_urls", "are not 1 to 16 HTTP URLs, like https://rpc.example.org");
         }
         let pages = [("faucet", &self.faucet), ("explorer", &self.explorer)];
-        for (field, page) in pages.into_iter().filter_map(|(field, page)| Some((field, page.as_ref()?))) {
+        let pages = pages.into_iter().filter_map(|(field, page)| Some((field, page.as_ref()?)));
+        for (field, page) in pages.chain(self.offer_feeds.iter().map(|feed| ("offer feed", feed))) {
             if !is_http(page) || page.len() > MAX_URL_BYTES || page.contains(is_deceptive) {
                 return wrong(field, "is no HTTP URL, like https://example.org");
             }
+        }
+        if self.offer_feeds.len() > MAX_ENTRIES {
+            return wrong("offer feeds", "are more than 16");
+        }
+        if self.console.as_ref().is_some_and(|cid| !sublet_ipfs::is_cid(cid)) {
+            return wrong("console", "is no CID: give the one that `sublet publish` prints");
+        }
+        if let Some(fault) = self.bridge.as_ref().and_then(BridgeConfig::fault) {
+            return wrong("bridge", fault);
         }
         let is_peer = |text: &String| text.parse::<Multiaddr>().is_ok_and(|address| !address.is_empty());
         if self.bootstrap.len() > MAX_ENTRIES || !self.bootstrap.iter().all(is_peer) {
@@ -127,7 +147,7 @@ impl NetworkFile {
     /// Where a home keeps the file that it has joined by.
     #[must_use]
     pub fn of_home(home: &Home) -> PathBuf {
-        home.path().join("network.json")
+        home.network_file()
     }
 
     /// The network that a home has joined by a file, if it has.
@@ -216,6 +236,9 @@ pub(super) mod tests {
             },
             faucet: None,
             explorer: Some("https://explorer.example.org".into()),
+            offer_feeds: Vec::new(),
+            console: None,
+            bridge: None,
         }
     }
 
@@ -251,6 +274,8 @@ pub(super) mod tests {
             (Network { rpc_urls: vec!["ws://a".into()], ..network() }, "rpc_urls"),
             (Network { bootstrap: vec!["here".into()], ..network() }, "bootstrap"),
             (Network { faucet: Some("javascript:alert(1)".into()), ..network() }, "faucet"),
+            (Network { offer_feeds: vec!["file:///etc".into()], ..network() }, "offer feed"),
+            (Network { console: Some("../x".into()), ..network() }, "console"),
         ] {
             let said = NetworkFile::sign(wrong, &us).unwrap_err().to_string();
             assert!(said.contains(field), "{said}");

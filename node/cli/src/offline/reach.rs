@@ -14,7 +14,7 @@ fn reach_of_host(host: &str) -> Reach {
     }
 }
 
-pub(super) fn reach_of_url(url: &str) -> Reach {
+pub(crate) fn reach_of_url(url: &str) -> Reach {
     Url::parse(url).ok().and_then(|url| url.host_str().map(reach_of_host)).unwrap_or(Reach::Nobody)
 }
 

@@ -87,6 +87,10 @@ impl StoredLeases {
         Ok(self.records().detailed(lease)?)
     }
 
+    pub(super) fn bridge_transfers(&self) -> anyhow::Result<Vec<sublet_api::bridge::TransferInfo>> {
+        Ok(sublet_daemon::http::bridge::transfers(&self.store)?)
+    }
+
     pub(crate) fn conditions(&self) -> anyhow::Result<Vec<FullCondition>> {
         let records = self.records();
         Ok(conditions::with_causes(&records, conditions::of_records(&records)?)?)

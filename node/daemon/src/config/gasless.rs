@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::amount::{BASE_UNITS_PER_CTK, ctk};
-use sublet_payments::gasless::GaslessSettings;
+use sublet_payments::{bridge::BridgeSettings, gasless::GaslessSettings};
 
 use super::{
     ChainConfig,
@@ -43,11 +43,12 @@ impl GaslessConfig {
         Ok(())
     }
 
-    pub(crate) fn settings(&self, chain: &ChainConfig) -> GaslessSettings {
+    pub(crate) fn settings(&self, chain: &ChainConfig, bridge: Option<BridgeSettings>) -> GaslessSettings {
         GaslessSettings {
             max_fee: self.max_fee,
             relay_at: self.relay.then_some(chain.native_price),
             sponsor: self.sponsor,
+            bridge: bridge.map(Into::into),
         }
     }
 }

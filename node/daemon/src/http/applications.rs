@@ -7,6 +7,7 @@ use axum::{
 };
 use sublet_api::{
     infra::{ApplicationInfo, ApplicationStatus, CastVote},
+    spread::{Spread, SpreadRequest},
     types::Transaction,
 };
 use sublet_chain::{Application, Proposal};
@@ -32,6 +33,18 @@ pub(super) async fn show(
 ) -> Reply<ApplicationStatus> {
     let application = state.core.chain.infra().application(address).await?;
     Ok(Json(applications::status(&state.core.chain, &application).await?))
+}
+
+pub(super) async fn spread(
+    State(state): State<ApiState>,
+    Path(address): Path<Address>,
+    Json(body): Json<SpreadRequest>,
+) -> Reply<Spread> {
+    let issuers: Result<Vec<sublet_identity::Did>, _> =
+        body.issuers.iter().map(|text| text.parse()).collect();
+    let issuers = issuers.map_err(|error| ApiError::invalid(format!("an issuer is no DID: {error}")))?;
+    let application = state.core.chain.infra().application(address).await?;
+    Ok(Json(Box::pin(applications::spread(&state.services.credentials, &application, &issuers)).await?))
 }
 
 pub(super) async fn vote(

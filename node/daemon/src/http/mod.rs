@@ -13,6 +13,7 @@ mod assets;
 mod bids;
 mod bills;
 mod book;
+pub mod bridge;
 mod chain;
 mod conditions;
 mod confidential;

@@ -5,7 +5,7 @@ use prometheus::{IntCounter, IntCounterVec};
 use sublet_core::counters::Register;
 
 /// The listeners: the local API's, and the one that the configuration may name for metrics.
-const LISTENERS: [&str; 3] = ["api", "chain", "metrics"];
+const LISTENERS: [&str; 4] = ["api", "chain", "metrics", "offers"];
 const RESULTS: [&str; 3] = ["answered", "refused", "failed"];
 
 /// The metrics.

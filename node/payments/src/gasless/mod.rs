@@ -19,13 +19,18 @@ use sublet_chain::{ChainError, DepositDigests, TxReport};
 use sublet_core::{Core, EngineError, moves::inquire, random, relay::EndRelayer};
 use sublet_market::{
     amount::format_amount,
+    bridge::SignedBridgeOrder,
     inquiry::{Inquiry, Reply},
     relay::{Direction, LeaseEnd, RelayOrder, RelayProof, RelayQuote, SignedRelay, arriving},
 };
 use tokio::time::{sleep, timeout};
 
 pub use self::error::RelayError;
-use self::{relayer::Relayer, tenants::TenantEnds};
+use self::{
+    relayer::{Relayer, Service},
+    tenants::TenantEnds,
+};
+use crate::bridge::BridgeSettings;
 
 /// Connected peers, and providers in the book, that are asked for a quote.
 const MAX_ASKED: usize = 16;
@@ -41,7 +46,7 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(150);
 const MAX_FAILED: usize = 64;
 
 /// What the operator has decided.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct GaslessSettings {
     /// The highest fee that this node signs, base units.
     pub max_fee: u128,
@@ -49,6 +54,8 @@ pub struct GaslessSettings {
     pub relay_at: Option<u128>,
     /// If it spends a voucher: the node of its sponsor.
     pub sponsor: Option<B256>,
+    /// The routes to other chains, if the market has any.
+    pub bridge: Option<Arc<BridgeSettings>>,
 }
 
 /// A deposit or withdrawal that is mined.
@@ -91,7 +98,9 @@ impl Gasless {
             core: Arc::clone(core),
             max_fee: settings.max_fee,
             sponsor: settings.sponsor,
-            relayer: settings.relay_at.map(|native_price| Relayer::new(Arc::clone(core), native_price)),
+            relayer: settings
+                .relay_at
+                .map(|native_price| Relayer::new(Arc::clone(core), native_price, settings.bridge)),
             turn: tokio::sync::Mutex::default(),
             failed: Mutex::default(),
             tenant_ends: TenantEnds::default(),
@@ -124,15 +133,54 @@ impl Gasless {
     /// # Errors
     /// Nobody relays within this node's limit.
     pub async fn lowest_fee(&self, direction: Direction) -> Result<(Address, u128), EngineError> {
-        let quotes = self.quotes(direction).await?;
+        let quotes = self.quotes(direction, &Inquiry::RelayQuote(direction)).await?;
         let (_, best) = quotes.first().ok_or_else(|| self.no_relayer(direction))?;
         Ok((best.relayer, self.core.chain.deployment().unit().base_units(best.fee)))
+    }
+
+    /// The node that asks least for sending a withdrawal to the chain `destination`, and its quote.
+    pub(crate) async fn bridge_relayer(&self, destination: u64) -> Result<(B256, RelayQuote), EngineError> {
+        let quotes = self.quotes(Direction::Withdrawal, &Inquiry::BridgeQuote { destination }).await?;
+        Ok(quotes.first().copied().ok_or_else(|| self.no_relayer(Direction::Withdrawal))?)
+    }
+
+    /// Asks that node to send the order. Only the chain shows whether it has; the error is its reason not to.
+    pub(crate) async fn hand_over_bridge(
+        &self,
+        node: B256,
+        signed: &SignedBridgeOrder,
+    ) -> Result<(), String> {
+        // Whatever it answers, it comes last among relayers until the order is seen on chain.
+        self.note_failed(node);
+        match inquire(&self.core, node, B256::ZERO, &Inquiry::Bridge(Box::new(signed.clone()))).await {
+            Ok((Reply::Noted, _)) => Ok(()),
+            Ok((refusal, _)) => Err(refusal.to_string()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Gives a relayer its place back, because its order is on chain.
+    pub(crate) fn note_relayed(&self, node: B256) {
+        self.failed.lock().retain(|known| *known != node);
+    }
+
+    fn note_failed(&self, node: B256) {
+        let mut failed = self.failed.lock();
+        failed.retain(|known| *known != node);
+        failed.push_front(node);
+        failed.truncate(MAX_FAILED);
     }
 
     /// Answers the peer `node`, which wants an order relayed, or the fee for that.
     pub async fn answer(&self, node: B256, inquiry: Inquiry) -> Reply {
         let (Ok(reply) | Err(reply)) = match (&self.relayer, inquiry) {
-            (Some(relayer), Inquiry::RelayQuote(direction)) => relayer.quote(node, direction).await,
+            (Some(relayer), Inquiry::RelayQuote(direction)) => {
+                relayer.quote(node, Service::Transfer(direction)).await
+            }
+            (Some(relayer), Inquiry::BridgeQuote { destination }) => {
+                relayer.quote_bridge(node, destination).await
+            }
+            (Some(relayer), Inquiry::Bridge(signed)) => relayer.send_bridge(node, signed).await,
             (Some(relayer), Inquiry::Relay(signed)) => relayer.send(node, *signed).await,
             (_, Inquiry::EndSponsored { account, call }) => self.end_sponsored(node, account, call).await,
             _ => Err(Reply::Refused("this node relays nothing".to_owned())),
@@ -166,7 +214,8 @@ impl Gasless {
         let token = self.core.chain.deployment().unit();
         let owner = self.core.account.maker();
         let mut last = self.no_relayer(direction);
-        for (node, RelayQuote { relayer, fee }) in self.quotes(direction).await?.into_iter().take(MAX_TRIES) {
+        let quotes = self.quotes(direction, &Inquiry::RelayQuote(direction)).await?;
+        for (node, RelayQuote { relayer, fee }) in quotes.into_iter().take(MAX_TRIES) {
             let amount = self
                 .amount_of(relayed_call, fee)
                 .await?
@@ -183,18 +232,19 @@ impl Gasless {
                 }
                 Err(error) => last = error,
             }
-            let mut failed = self.failed.lock();
-            failed.push_front(node);
-            failed.truncate(MAX_FAILED);
+            self.note_failed(node);
         }
         Err(last.into())
     }
 
     /// The quotes within the limit: the cheapest first, and those last who have let an order expire.
-    async fn quotes(&self, direction: Direction) -> Result<Vec<(B256, RelayQuote)>, EngineError> {
+    async fn quotes(
+        &self,
+        direction: Direction,
+        inquiry: &Inquiry,
+    ) -> Result<Vec<(B256, RelayQuote)>, EngineError> {
         let asked = self.candidates().await.into_iter().map(|node| async move {
-            let inquiry = Inquiry::RelayQuote(direction);
-            match timeout(QUOTE_WITHIN, inquire(&self.core, node, B256::ZERO, &inquiry)).await {
+            match timeout(QUOTE_WITHIN, inquire(&self.core, node, B256::ZERO, inquiry)).await {
                 Ok(Ok((Reply::RelayQuote(quote), _))) => Some((node, quote)),
                 _ => None,
             }

@@ -3,11 +3,13 @@
 pub mod error;
 mod held;
 mod issuers;
+mod of_hosts;
 mod of_providers;
 mod selling;
 
 use std::sync::Arc;
 
+use alloy_primitives::B256;
 use sublet_core::Core;
 use sublet_identity::Requirements;
 
@@ -23,6 +25,8 @@ pub struct Credentials {
     disclosed: Vec<String>,
     required: Requirements,
     presented: selling::Presented,
+    /// The hash of the credential that this node has joined an application with, or zero.
+    certificate: parking_lot::Mutex<B256>,
     /// Held while a place in the status list is assigned or revoked.
     issuing: tokio::sync::Mutex<()>,
 }
@@ -36,7 +40,13 @@ impl Credentials {
             disclosed,
             required,
             presented: Default::default(),
+            certificate: Default::default(),
             issuing: Default::default(),
         }
     }
+}
+
+/// A credential without the claims that its subject discloses one by one.
+fn open_part(jwt: &str) -> &str {
+    jwt.split('~').next().unwrap_or_default()
 }

@@ -13,7 +13,7 @@ use sublet_buyer::{
     hooks::{BuyerHook, Screen},
 };
 use sublet_core::EngineError;
-use sublet_identity::{Credential, Expected, Reference, credential_id};
+use sublet_identity::{Credential, Did, Expected, Reference, credential_id};
 use sublet_infra::BidPolicy;
 use sublet_market::{DeclineCode, Offer, Quote, Rule, TradeTerms, Traits};
 use sublet_store::{Decline, DeclineReason};
@@ -21,9 +21,9 @@ use sublet_store::{Decline, DeclineReason};
 use super::{Credentials, check_status, error::CredentialError};
 
 /// Credentials of one offer that are fetched: each is a question to its node.
-const MAX_FETCHED: usize = 8;
+pub(super) const MAX_FETCHED: usize = 8;
 /// How long a provider's node may take to give one.
-const FETCH_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const FETCH_LIMIT: Duration = Duration::from_secs(5);
 
 const LACKS: DeclineReason = DeclineReason::Said(DeclineCode::Rule(Rule::Credentials));
 
@@ -52,13 +52,7 @@ impl Credentials {
                 Ok(Err(error)) => return Ok(Some(silent(&error))),
                 Err(_) => return Ok(Some(silent(&"no answer in time"))),
             };
-            let mut judged = self.read_named(policy, provider, &named, bytes).await;
-            if let Ok(credential) = &judged
-                && let Err(refusal) = check_status(&self.core.chain, credential).await?
-            {
-                judged = Err(CredentialError::Refused(refusal));
-            }
-            match judged {
+            match self.judge(&policy.require.issuers, provider, named.hash, bytes).await? {
                 Ok(credential) => valid.push(credential),
                 Err(why) => refused.push(format!("; {named}: {why}")),
             }
@@ -71,18 +65,35 @@ impl Credentials {
         }))
     }
 
-    /// The credential that an offer names, if it counts but for its status.
+    /// The credential with this hash, if it is about `provider`, from one of the `issuers`, and valid.
+    pub(super) async fn judge(
+        &self,
+        issuers: &[Did],
+        provider: Address,
+        hash: B256,
+        bytes: Vec<u8>,
+    ) -> Result<Result<Credential, CredentialError>, EngineError> {
+        Ok(match self.read_named(issuers, provider, hash, bytes).await {
+            Ok(credential) => check_status(&self.core.chain, &credential)
+                .await?
+                .map(|()| credential)
+                .map_err(CredentialError::Refused),
+            refused => refused,
+        })
+    }
+
+    /// The same without its status.
     async fn read_named(
         &self,
-        policy: &BidPolicy,
+        issuers: &[Did],
         provider: Address,
-        named: &Reference,
+        hash: B256,
         bytes: Vec<u8>,
     ) -> Result<Credential, CredentialError> {
-        let jwt = String::from_utf8(bytes).ok().filter(|jwt| credential_id(jwt) == named.hash);
+        let jwt = String::from_utf8(bytes).ok().filter(|jwt| credential_id(jwt) == hash);
         let jwt = jwt.ok_or(CredentialError::NotShown)?;
         let subject = Some(self.did_of(provider));
-        let expected = Expected { issuers: &policy.require.issuers, subject, now: self.core.now() };
+        let expected = Expected { issuers, subject, now: self.core.now() };
         let keys = self.issuers.keys_for(&jwt, expected.issuers).await?;
         let read = Credential::read_with(&jwt, &keys).and_then(|one| one.check(&expected).map(|()| one));
         read.map_err(CredentialError::Refused)

@@ -75,17 +75,17 @@ impl Credentials {
 
 #[async_trait]
 impl ProviderHook for Credentials {
-    /// Lets peers fetch what the offers name. Other credentials may be private, and are shown to nobody.
+    /// Lets peers fetch what the offers name, and a host's certificate. Other credentials may be private, and are shown to nobody.
     fn announcing(&self) -> Result<(), EngineError> {
         let store = &self.core.store;
-        let mut shown = HashMap::new();
+        let mut named = vec![*self.certificate.lock()];
         for template in store.all::<OfferTemplate>()?.iter().filter(|template| !template.cancelled) {
-            for named in Reference::among(template.terms.traits.iter()) {
-                if let Some(held) = store.get::<HeldCredential>(named.hash.as_slice())? {
-                    // Without the claims that its subject discloses one by one.
-                    let open = held.jwt.split('~').next().unwrap_or_default();
-                    shown.insert(held.id, open.into());
-                }
+            named.extend(Reference::among(template.terms.traits.iter()).map(|named| named.hash));
+        }
+        let mut shown = HashMap::new();
+        for hash in named {
+            if let Some(held) = store.get::<HeldCredential>(hash.as_slice())? {
+                shown.insert(held.id, super::open_part(&held.jwt).into());
             }
         }
         self.core.p2p.show_credentials(shown);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sublet_base::tar_index::TarIndex;
 use sublet_infra::container::Reference;
@@ -39,6 +39,32 @@ impl Pulls {
     }
 }
 
+/// What tells an image's content from another's.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct ImageIdentity {
+    pub(super) name: String,
+    /// The digest of its configuration. For an image from Docker's containerd store, it is that of its manifest.
+    pub(super) id: String,
+    /// The digest by which it is pulled; none if it is sent from this host.
+    pub(super) digest: Option<String>,
+}
+
+impl ImageIdentity {
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.id == other.id
+            || self.digest.as_ref() == Some(&other.id)
+            || other.digest.as_ref() == Some(&self.id)
+    }
+
+    /// The name by which a machine gets exactly this image.
+    pub(super) fn pinned(&self) -> String {
+        match &self.digest {
+            Some(digest) if !self.name.contains('@') => format!("{}@{digest}", self.name),
+            _ => self.name.clone(),
+        }
+    }
+}
+
 /// How the images get to the machine.
 #[derive(Debug, Default)]
 pub(super) struct Provided {
@@ -46,6 +72,8 @@ pub(super) struct Provided {
     pub(super) sent: BTreeSet<String>,
     /// The folders that each declares as `VOLUME`.
     pub(super) volumes: BTreeMap<String, BTreeSet<String>>,
+    /// Of those that are sent, or whose registry has told.
+    pub(super) identities: Vec<ImageIdentity>,
 }
 
 /// The images of the services that an update leaves as they are.
@@ -92,6 +120,8 @@ impl KeptImages {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct LocalImage {
+    #[serde(default)]
+    id: String,
     os: String,
     architecture: String,
     repo_digests: Option<Vec<String>>,
@@ -236,6 +266,13 @@ impl<'a> Images<'a> {
         let known = self.registries.entry(image.registry.clone()).or_default();
         *known = known.take().or(login);
         self.provided.pulls.add(found.bytes);
+        if found.digest.is_some() {
+            self.provided.identities.push(ImageIdentity {
+                name: name.to_owned(),
+                id: found.id,
+                digest: found.digest,
+            });
+        }
         self.provided.volumes.insert(name.to_owned(), found.volumes);
         Ok(())
     }
@@ -253,6 +290,7 @@ impl<'a> Images<'a> {
             LookupError::Platform { found: local.platform(), wanted: self.platform.to_owned() }
         );
         self.provided.sent.insert(name.to_owned());
+        self.provided.identities.push(ImageIdentity { name: name.to_owned(), id: local.id, digest: None });
         self.provided.volumes.insert(name.to_owned(), local.config.unwrap_or_default().volumes());
         Ok(())
     }

@@ -38,7 +38,7 @@ mod sandbox;
 mod saved_images;
 mod selection;
 mod terms;
-mod transfer;
+pub(super) mod transfer;
 mod update;
 mod variables;
 mod volumes;

@@ -82,6 +82,8 @@ pub(super) struct Found {
     pub(super) bytes: u64,
     /// Of what its tag names, if the registry says so.
     pub(super) digest: Option<String>,
+    /// The digest of its configuration.
+    pub(super) id: String,
     pub(super) volumes: BTreeSet<String>,
 }
 
@@ -142,7 +144,12 @@ impl<'a> Repository<'a> {
             return Err(other(configuration.platform.name()));
         }
         let bytes = manifest.layers.iter().fold(0, |sum: u64, layer| sum.saturating_add(layer.size));
-        Ok(Found { bytes, digest, volumes: configuration.config.unwrap_or_default().volumes() })
+        Ok(Found {
+            bytes,
+            digest,
+            id: manifest.config.digest,
+            volumes: configuration.config.unwrap_or_default().volumes(),
+        })
     }
 
     /// Whether the repository is known to have an image with this digest, under any tag.

@@ -13,14 +13,52 @@ use sublet_infra::{
 use sublet_market::manifest::image_id;
 use sublet_trust::confidential::{SealError, SealScope};
 
-use crate::{ask::despite, errors::Refused};
+use crate::{
+    ask::despite,
+    content::{GatewayArgs, is_address},
+    errors::{Refused, refuse},
+    output::note,
+};
 
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Warns of each image and artifact that hosts may not get, and asks. Content of IPFS is not checked: each host has its own gateway.
-pub(super) async fn check(specification: &Specification, scope: SealScope, yes: bool) -> anyhow::Result<()> {
+/// Warns of each image and artifact that hosts may not get, and asks.
+pub(super) async fn check(
+    specification: &Specification,
+    scope: SealScope,
+    gateway: &GatewayArgs,
+    yes: bool,
+) -> anyhow::Result<()> {
     let mut warnings = unsealed(specification, scope)?;
+    check_content(specification, gateway).await?;
     let client = Client::builder().timeout(ANSWERS_WITHIN).build()?;
+    let artifacts = all_of(specification);
+    let doubts = futures::future::join_all(artifacts.iter().map(|artifact| doubt(&client, artifact))).await;
+    warnings.extend(doubts.into_iter().flatten());
+    despite(&warnings, yes)
+}
+
+/// Hosts check an artifact by its checksum, so this refuses one that is not that of the bytes which its CID names. One that
+/// cannot be fetched needs no confirmation, because each host has a gateway of its own.
+pub(super) async fn check_content(
+    specification: &Specification,
+    gateway: &GatewayArgs,
+) -> Result<(), Refused> {
+    for Artifact { name, kind, uri, sha256 } in all_of(specification).iter().filter(|it| is_address(&it.uri))
+    {
+        match gateway.sha256(uri).await {
+            Ok(sum) if Some(sum) == *sha256 => {}
+            Ok(sum) => {
+                refuse!("the {kind} {uri:?} of {name} has the SHA-256 {sum:x}: write that as its checksum")
+            }
+            Err(error) => note!("warning: the {kind} of {name} is not verified against its CID: {error:#}"),
+        }
+    }
+    Ok(())
+}
+
+/// The images, and the encrypted files of confidential workers.
+fn all_of(specification: &Specification) -> Vec<Artifact> {
     let mut artifacts = specification.artifacts();
     for (name, tee) in specification.tee_workers() {
         for EncryptedArtifact { file: uri, sha256 } in
@@ -29,9 +67,7 @@ pub(super) async fn check(specification: &Specification, scope: SealScope, yes: 
             artifacts.push(Artifact { name: name.clone(), kind: "artifact".to_owned(), uri, sha256 });
         }
     }
-    let doubts = futures::future::join_all(artifacts.iter().map(|artifact| doubt(&client, artifact))).await;
-    warnings.extend(doubts.into_iter().flatten());
-    despite(&warnings, yes)
+    artifacts
 }
 
 /// A warning for each confidential group without a seal, which can only follow `create`. A seal that does not fit is refused.
@@ -72,7 +108,7 @@ async fn doubt(client: &Client, Artifact { name, kind, uri, .. }: &Artifact) -> 
         let answer = client.get(uri).header(RANGE, "bytes=0-0").send().await;
         let error = answer.and_then(reqwest::Response::error_for_status).err()?;
         format!("cannot be loaded from here ({})", error.without_url())
-    } else if uri.starts_with("ipfs://") || BUILDABLE.contains(&image_id(uri)) {
+    } else if is_address(uri) || BUILDABLE.contains(&image_id(uri)) {
         return None;
     } else {
         format!(

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     ask::despite,
+    content::GatewayArgs,
     context::Context,
     errors::refuse,
     offline::unlock::{self, PassphraseArgs},
@@ -67,6 +68,8 @@ pub(crate) struct Change {
     managed: Managed,
     /// The specification, in YAML or JSON.
     file: PathBuf,
+    #[command(flatten)]
+    gateway: GatewayArgs,
     /// Skip the confirmation about images that hosts may be unable to fetch.
     #[arg(long, short)]
     yes: bool,
@@ -110,7 +113,13 @@ impl Create {
             return self.rent.run(context, &specification).await;
         }
         let chain = context.reader().await?;
-        artifacts::check(&specification, SealScope(chain.domain(), Address::ZERO), self.rent.yes).await?;
+        artifacts::check(
+            &specification,
+            SealScope(chain.domain(), Address::ZERO),
+            &self.rent.gateway,
+            self.rent.yes,
+        )
+        .await?;
         check_name(&chain, &specification.name, self.rent.yes).await?;
         let set = settings_of(&specification.terms, &chain.deployment().unit(), self.draw_blocks);
         let voting = Voting {
@@ -217,7 +226,8 @@ impl Change {
         let new = read(&self.file)?;
         let (chain, application) = self.managed.find(context).await?;
         artifacts::keep_seals(&chain, &application, &new).await?;
-        artifacts::check(&new, SealScope(chain.domain(), application.address), self.yes).await?;
+        artifacts::check(&new, SealScope(chain.domain(), application.address), &self.gateway, self.yes)
+            .await?;
         Ok((new, (chain, application)))
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct Join {
     /// The host's self-declared decentralized identifier (DID).
     #[arg(long, default_value = "", value_name = "DID")]
     did: String,
-    /// Hash of a credential or certificate that vouches for the host.
+    /// Id of a credential that vouches for the host, from `sublet credential list`. The node shows it to anybody who asks.
     #[arg(long, value_name = "HASH")]
     certificate: Option<B256>,
     /// Maximum stake per slot, if the contract requires more than the specification states.

@@ -9,6 +9,7 @@ mod rent;
 mod seal;
 mod security;
 mod show;
+mod spread;
 
 use std::path::{Path, PathBuf};
 
@@ -68,6 +69,10 @@ pub(crate) enum InfraCommand {
         /// The application's address or name.
         application: Option<String>,
     },
+    /// Show how an application's workers are spread over accounts, operators, regions and clouds.
+    ///
+    /// Reads the claims `legal_name`, `region` and `cloud` in the hosts' credentials. It needs a running node.
+    Spread(spread::SpreadArgs),
     /// Verify the on-chain specification, groups and worker assignment.
     ///
     /// Compares them with what this node computes itself.
@@ -163,6 +168,7 @@ impl InfraCommand {
             Self::Execute(command) => command.run(context).await,
             Self::Status { application: None } => show::list(context).await,
             Self::Status { application: Some(application) } => show::status(context, &application).await,
+            Self::Spread(command) => command.run(context).await,
             Self::Verify { application } => show::verify(context, &application).await,
             Self::Seal(command) => command.run(context).await,
             Self::Keys { application } => keys::show(context, &application).await,

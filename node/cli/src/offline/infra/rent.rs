@@ -7,6 +7,7 @@ use sublet_market::pricing::Price;
 
 use crate::{
     commands::{deploy, price_limit},
+    content::GatewayArgs,
     context::Context,
     errors::{Refused, refuse},
     values,
@@ -39,9 +40,8 @@ pub(super) struct Rent {
     /// Maximum daily cost of all machines together.
     #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
     budget: Option<u128>,
-    /// HTTP gateway for images stored on IPFS.
-    #[arg(long, value_name = "URL")]
-    ipfs_gateway: Option<String>,
+    #[command(flatten)]
+    pub(super) gateway: GatewayArgs,
     /// Skip the confirmation.
     #[arg(long, short)]
     pub(super) yes: bool,
@@ -61,9 +61,10 @@ impl Rent {
             max_rate,
             lease_seconds: self.lease,
             budget: Budget { per_day: self.budget, total: None },
-            ipfs_gateway: self.ipfs_gateway.as_deref(),
+            ipfs_gateway: self.gateway.ipfs_gateway.as_deref(),
         };
         let template = specification.deployment(&terms).map_err(Refused)?;
+        super::artifacts::check_content(specification, &self.gateway).await?;
         let document = Document { document: template.to_yaml(), name: None, inputs: Default::default() };
         deploy::apply(context, &document, self.yes, false).await
     }

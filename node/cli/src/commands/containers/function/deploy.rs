@@ -48,9 +48,11 @@ pub(crate) struct Deploy {
     /// What the function is called; by default as its image.
     #[arg(long)]
     name: Option<String>,
-    /// A file or folder that a container finds in /shared, and a command in its working directory; may be given several times.
+    /// A file, folder or `ipfs://` address that a container finds in /shared, and a command in its working directory; may be given several times.
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
+    #[command(flatten)]
+    content: crate::content::GatewayArgs,
     #[command(flatten)]
     variables: Variables,
     /// Send the image from this host's Docker, so that machines pull nothing and get no registry login.
@@ -81,9 +83,9 @@ impl Deploy {
         options.domain = gateway.domain;
         let images = Images::new(self.machine.offers.platform(), self.send_images);
         let base = std::env::current_dir()?;
-        let bundle =
-            files::bundle_of(&context.home, &base, &Shared::all(&context.home, &base, &self.share)?)?;
-        let (packed, needs) = files::with_image(bundle, images, self.image.as_ref()).await?;
+        let shared = Shared::all(&context.home, &base, &self.content.fetched(&self.share).await?)?;
+        let bundle = files::bundle_of(&context.home, &base, &shared)?;
+        let (packed, needs, _) = files::with_image(bundle, images, self.image.as_ref()).await?;
         let rented = order::rented(client, before.as_ref()).await?;
         let wanted = self.machine.request(QuoteKind::Function, self.image.is_some(), &needs, 0)?;
         let (bid, quote) =

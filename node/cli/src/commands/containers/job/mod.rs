@@ -4,6 +4,7 @@ mod bucket;
 mod delivery;
 mod fetch;
 mod file;
+mod manifest;
 mod origin;
 mod patterns;
 mod retry;
@@ -70,6 +71,15 @@ pub(crate) enum Job {
     /// It takes inputs and shared files as they are now, and says what has changed. Results stay.
     #[command(visible_alias = "resume")]
     Retry(Box<retry::Retry>),
+    /// Compare two manifests of `job run --manifest`.
+    ///
+    /// Names each difference in image, command, inputs and results, and then exits with 1. Needs no node.
+    Compare {
+        /// One manifest.
+        first: PathBuf,
+        /// The other.
+        second: PathBuf,
+    },
     /// Delete the records and logs of a job that does not run. Its results stay.
     Rm {
         /// The job.
@@ -82,6 +92,9 @@ pub(crate) enum Job {
 
 impl Job {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        if let Self::Compare { first, second } = &self {
+            return manifest::compare(context, first, second);
+        }
         let (client, output) = (context.running().await?, context.output);
         match self {
             Self::Run(command) => Box::pin(command.run(context, &client)).await,
@@ -103,6 +116,8 @@ impl Job {
                 wait::show(context, &client, &job).await
             }
             Self::Retry(command) => Box::pin(command.run(context, &client)).await,
+            // It has ended above.
+            Self::Compare { .. } => Ok(()),
             Self::Rm { name, discard_results } => remove(context, &client, &name, discard_results).await,
         }
     }

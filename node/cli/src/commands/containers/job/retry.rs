@@ -27,6 +27,7 @@ use crate::{
         },
         quote,
     },
+    content::GatewayArgs,
     context::Context,
     output::note,
     values,
@@ -72,6 +73,8 @@ pub(crate) struct Retry {
     /// The files and folders of {shared}, in place of all earlier ones; may be given several times.
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
+    #[command(flatten)]
+    gateway: GatewayArgs,
     /// Keep the shared files that the job has, even if they have changed here.
     #[arg(long, conflicts_with = "share")]
     keep_shared: bool,
@@ -100,7 +103,8 @@ struct Renewal {
 }
 
 impl Retry {
-    pub(super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+    pub(super) async fn run(mut self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+        self.share = self.gateway.fetched(&self.share).await?;
         let job = client.job(&self.name).await?;
         let mut request = self.request()?;
         let max_rate = crate::commands::price_limit::resolve(context, self.max_rate).await?;

@@ -17,13 +17,13 @@ use sublet_api::{
 use sublet_base::home;
 use sublet_infra::quote::{QuoteInfo, QuoteKind};
 
-use super::{bucket, delivery, file, origin::Origin, tasks::Sources, wait};
+use super::{bucket, delivery, file, manifest, origin::Origin, tasks::Sources, wait};
 use crate::{
     ask::confirm,
     commands::{
         containers::{
             bundle::Packed,
-            images::Images,
+            images::{ImageIdentity, Images},
             pool::{files, funds, machine::MachineArgs, shared::Shared},
             terms::round_up,
             transfer::persist,
@@ -31,6 +31,7 @@ use crate::{
         },
         quote,
     },
+    content::GatewayArgs,
     context::Context,
     errors::{Refused, refuse},
     output::note,
@@ -39,12 +40,15 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Start {
-    /// Read the job from a TOML file, whose keys are these flags. Only --detach and --yes go with it.
+    /// Read the job from a TOML file, whose keys are these flags. Only --detach, --manifest and --yes go with it.
     #[arg(long, short, value_name = "FILE", conflicts_with_all = Spec::flags())]
     file: Option<PathBuf>,
     /// Do not wait for its end.
     #[arg(long, short)]
     detach: bool,
+    /// When every task is done, write the hashes of the image, the inputs and the results to this file, for `sublet job compare`.
+    #[arg(long, value_name = "FILE", conflicts_with = "detach")]
+    manifest: Option<PathBuf>,
     /// Skip the confirmation.
     #[arg(long, short)]
     yes: bool,
@@ -70,9 +74,11 @@ struct Spec {
     /// The folder for the results, or a bucket as s3://BUCKET/PREFIX; by default a folder with the job's name.
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
-    /// A file or folder that each task finds in {shared}; may be given several times.
+    /// A file, folder or `ipfs://` address that each task finds in {shared}; may be given several times.
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
+    #[command(flatten)]
+    gateway: GatewayArgs,
     #[command(flatten)]
     variables: Variables,
     /// The most to spend in all; required. The job pauses there.
@@ -143,6 +149,9 @@ struct Draft {
     input_sizes: Vec<u64>,
     /// For a remote node, which learns no path of this host.
     origin: Option<Origin>,
+    image: Option<ImageIdentity>,
+    /// Unless the results go to a bucket.
+    files: Option<manifest::Files>,
 }
 
 impl Start {
@@ -162,7 +171,7 @@ impl Start {
             download_bytes: job.download_bytes,
             ..Spec::parse_from([""])
         };
-        Self { file: None, detach, yes, spec }
+        Self { file: None, manifest: None, detach, yes, spec }
     }
 
     pub(in super::super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
@@ -170,8 +179,12 @@ impl Start {
             Some(path) => (file::read(path)?, std::path::absolute(path)?.with_file_name("").canonicalize()?),
             None => (self.spec, std::env::current_dir()?),
         };
-        let Draft { mut request, quote, packed, input_sizes, origin } =
-            spec.draft(context, client, &base).await?;
+        let Draft { mut request, quote, packed, input_sizes, origin, image, files } =
+            Box::pin(spec.draft(context, client, &base)).await?;
+        let mut manifest = None;
+        if let Some(path) = &self.manifest {
+            manifest = Some((path, begin_manifest(context, path, &mut request, image, files).await?));
+        }
         submit(client, &request).await?;
         let mut cheapest = request.machine.clone();
         cheapest.terms.max_rate = quote.cheapest;
@@ -192,8 +205,31 @@ impl Start {
         request.options.bundle = upload.as_ref().map(|upload| upload.name.clone());
         request.options.dry_run = false;
         origin.iter().try_for_each(|origin| origin.save(&context.home))?;
-        wait::follow(context, client, submit(client, &request).await?, self.detach).await
+        wait::follow(context, client, submit(client, &request).await?, self.detach).await?;
+        let Some((path, pending)) = manifest else { return Ok(()) };
+        // The node may have restarted, on another port.
+        pending.write(&context.client()?, &request.name, path).await
     }
+}
+
+/// Refuses a manifest that could not be completed, and pins the request to the image that it names.
+async fn begin_manifest(
+    context: &Context,
+    path: &Path,
+    request: &mut JobRequest,
+    image: Option<ImageIdentity>,
+    files: Option<manifest::Files>,
+) -> anyhow::Result<manifest::Pending> {
+    let files = files.context("--manifest reads the results on this host: name a folder with --out")?;
+    let folder = std::path::absolute(path)?.with_file_name("");
+    ensure!(!path.is_dir(), "--manifest {} is a folder: name a file", path.display());
+    sublet_base::os::require_writable(&folder).with_context(|| format!("cannot write {}", path.display()))?;
+    ensure!(
+        image.is_some() || request.options.image.is_none(),
+        "--manifest needs the image's digest, which its registry has not told: pull the image, and add --send-images"
+    );
+    request.options.image = image.as_ref().map(ImageIdentity::pinned);
+    manifest::Pending::new(request, image, files, &context.home).await
 }
 
 async fn submit(client: &ApiClient, request: &JobRequest) -> anyhow::Result<JobInfo> {
@@ -226,9 +262,10 @@ impl Spec {
         let name = self.name.clone().map_or_else(random_name, Ok)?;
         let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
         let images = Images::new(self.machine.offers.platform(), self.send_images);
-        let shared = Shared::all(&context.home, base, &self.share)?;
+        let share = self.gateway.fetched(&self.share).await?;
+        let shared = Shared::all(&context.home, base, &share)?;
         let bundle = files::bundle_of(&context.home, base, &shared)?;
-        let (packed, mut needs) = files::with_image(bundle, images, self.image.as_ref()).await?;
+        let (packed, mut needs, image) = files::with_image(bundle, images, self.image.as_ref()).await?;
         needs.downloads = self.download_bytes.is_some();
         needs.weight_bytes = self.download_bytes.unwrap_or(0);
         let input_sizes = input_sizes(&tasks);
@@ -242,6 +279,8 @@ impl Spec {
         request.options.shared =
             shared.iter().map(|one| one.record(&folder)).collect::<anyhow::Result<_>>()?;
         let folder = bucket.is_none().then_some(folder);
+        let shared = share.iter().map(|path| base.join(path)).collect();
+        let files = folder.clone().map(|out| manifest::Files { shared, tasks: request.tasks.clone(), out });
         if let Some((out, login)) = bucket {
             request.out = out;
             request.options.login = Some(login);
@@ -251,7 +290,7 @@ impl Spec {
             folder.iter().try_for_each(|folder| delivery::check_unused(folder, &request.tasks))?;
             origin = Some(Origin::take_from(&mut request, folder, &context.home)?);
         }
-        Ok(Draft { request, quote, packed, input_sizes, origin })
+        Ok(Draft { request, quote, packed, input_sizes, origin, image, files })
     }
 
     fn options(&self, base: &Path) -> anyhow::Result<JobOptions> {

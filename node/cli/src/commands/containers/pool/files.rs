@@ -12,7 +12,7 @@ use super::shared::Shared;
 use crate::{
     commands::containers::{
         bundle::{Bundle, Packed},
-        images::Images,
+        images::{ImageIdentity, Images},
         terms::Needs,
     },
     output::note,
@@ -49,11 +49,11 @@ pub(in super::super) async fn with_image(
     mut bundle: Bundle,
     images: Images<'_>,
     image: Option<&String>,
-) -> anyhow::Result<(Packed, Needs)> {
-    let pulls = images.provide(&image.into_iter().cloned().collect(), &mut bundle).await?.pulls;
+) -> anyhow::Result<(Packed, Needs, Option<ImageIdentity>)> {
+    let mut provided = images.provide(&image.into_iter().cloned().collect(), &mut bundle).await?;
     let packed = bundle.finish()?;
-    let needs = Needs { pulls, bundle_bytes: packed.bytes, ..Needs::default() };
-    Ok((packed, needs))
+    let needs = Needs { pulls: provided.pulls, bundle_bytes: packed.bytes, ..Needs::default() };
+    Ok((packed, needs, provided.identities.pop()))
 }
 
 fn is_windows_script(path: &Path) -> bool {

@@ -1,0 +1,74 @@
+//! The credentials of an application's hosts: the one that a host has joined with, and those that its offers name.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use alloy_primitives::{Address, B256};
+use sublet_contracts::Application as Contract;
+use sublet_core::EngineError;
+use sublet_identity::{Credential, Did, Reference};
+use sublet_provider::hooks::ProviderHook as _;
+use sublet_runtime::Runner;
+use sublet_store::HeldCredential;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Credentials,
+    of_providers::{FETCH_LIMIT, MAX_FETCHED},
+};
+
+/// A certificate changes only when its host joins anew, and may be added to the store later.
+const CERTIFICATE_POLL: Duration = Duration::from_secs(600);
+
+impl Credentials {
+    /// A host's valid credentials from these issuers, or why it has none. `node` and `certificate` are those on chain.
+    pub async fn of_host(
+        &self,
+        host: Address,
+        node: B256,
+        certificate: B256,
+        issuers: &[Did],
+    ) -> Result<Result<Vec<Credential>, String>, EngineError> {
+        let mut offered = BTreeSet::new();
+        for (_, offer) in self.core.book.lock().offers().filter(|(_, offer)| offer.order.provider == host) {
+            offered.extend(
+                Reference::among(offer.order.traits.iter()).map(|named| (offer.order.node, named.hash)),
+            );
+        }
+        let named = (!certificate.is_zero()).then_some((node, certificate)).into_iter().chain(offered);
+        let mut valid = Vec::new();
+        let mut why = "it names no credential".to_owned();
+        for (node, hash) in named.take(MAX_FETCHED) {
+            let Some(bytes) = self.fetch(node, hash).await? else {
+                "its node does not answer".clone_into(&mut why);
+                continue;
+            };
+            match self.judge(issuers, host, hash, bytes).await? {
+                Ok(credential) => valid.push(credential),
+                Err(error) => why = error.to_string(),
+            }
+        }
+        Ok(if valid.is_empty() { Err(why) } else { Ok(valid) })
+    }
+
+    async fn fetch(&self, node: B256, hash: B256) -> Result<Option<Vec<u8>>, EngineError> {
+        if node == self.core.node {
+            let held = self.core.store.get::<HeldCredential>(hash.as_slice())?;
+            return Ok(Some(held.map(|held| super::open_part(&held.jwt).into()).unwrap_or_default()));
+        }
+        Ok(tokio::time::timeout(FETCH_LIMIT, self.core.p2p.credential(node, hash))
+            .await
+            .ok()
+            .and_then(Result::ok))
+    }
+
+    /// Lets peers fetch the credential that this node has joined `application` with, until `stop`.
+    pub async fn show_certificate(self: Arc<Self>, application: Address, stop: CancellationToken) {
+        let pass = || async {
+            let application = self.core.chain.infra().application(application).await?;
+            let host = application.ask(Contract::hostCall { account: self.core.account.key() }).await?;
+            *self.certificate.lock() = host.certificate;
+            self.announcing()
+        };
+        Runner::every(CERTIFICATE_POLL, &stop).interruptible().run("the host's certificate", pass).await;
+    }
+}
