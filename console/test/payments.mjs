@@ -43,6 +43,32 @@ export const payments = [
     await page.close();
   }],
 
+  ['payments: a deposit through a fake bridge is sent with the fee of the quote that is shown', async ({ context, base, check }) => {
+    const page = await context.newPage();
+    await page.route('**/v1/bridge', (route) => route.fulfill({ json: { chains: ['base'], transfers: [] } }));
+    await page.route('**/v1/bridge/quotes', (route) => {
+      const amount = BigInt(route.request().postDataJSON().amount);
+      const fee = amount / 100n;
+      const quote = { chain: 'base', arriving: `${amount - fee}`, fee: `${fee}`, relay_fee: '0', seconds: 4, refund_after: 7200, trust: '<b>Across</b>' };
+      return route.fulfill({ json: quote });
+    });
+    await page.route('**/v1/bridge/transfers', (route) => route.fulfill({ json: {} }));
+    await page.goto(`${base}/#/`);
+    await page.getByRole('button', { name: 'Add funds' }).first().click();
+    await page.getByLabel('From the chain').selectOption('base');
+    for (const [amount, arriving] of [['10', '9.9'], ['20', '19.8']]) {
+      await page.getByLabel('Amount').fill(amount);
+      await page.getByRole('button', { name: 'Show the fee' }).click();
+      await page.getByTestId('bridge-quote').getByText(arriving).waitFor();
+    }
+    await page.getByText('<b>Across</b>').waitFor();
+    await check(page, 'deposit from another chain');
+    const [request] = await Promise.all([page.waitForRequest('**/v1/bridge/transfers'), page.getByRole('button', { name: 'Send it' }).click()]);
+    assert.deepEqual(request.postDataJSON(), { direction: 'deposit', chain: 'base', amount: `${20n * CTK}`, fee: `${CTK / 5n}` });
+    await page.getByText('The node is sending the transfer').waitFor();
+    await page.close();
+  }],
+
   ['payments: a sponsor’s voucher is listed and revoked', async ({ page, check }) => {
     const body = JSON.stringify({ holder: `0x${'7'.repeat(40)}`, amount: String(2n * CTK), valid_for: 86_400 });
     const refusal = await page.evaluate(async (body) => {

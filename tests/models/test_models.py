@@ -89,7 +89,7 @@ class TestALocalFile:
         else:
             with pytest.raises(openai.APITimeoutError):
                 story(client(served), 900, timeout=1)
-        # llama.cpp looks at a waiting client's socket only after a second without any result, and an answer of /slots is one.
+        # llama.cpp looks at a waiting client's socket only after a second without results, and /slots makes one.
         until(lambda: not any(it["is_processing"] for it in slots()), pause=3)
         last = max(slots(), key=lambda it: it.get("id_task", -1))
         assert 0 < last["next_token"][0]["n_decoded"] < 450

@@ -11,6 +11,8 @@ export type {
   BidInfo as Bid,
   Bill,
   BillLine,
+  BridgeInfo,
+  BridgeQuote,
   BudgetInfo as Budget,
   Condition,
   CredentialInfo as Credential,

@@ -13,6 +13,7 @@
   import ConfidentialWorkers from '../parts/ConfidentialWorkers.svelte';
   import Pill from '../parts/Pill.svelte';
   import Card from '../ui/Card.svelte';
+  import Message from '../ui/Message.svelte';
   import PageHeader from '../ui/PageHeader.svelte';
 
   const EVERY_MS = 5_000;
@@ -32,6 +33,7 @@
 
   const coins = (base: string) => `${decimal(BigInt(base))} ${node.status?.symbol}`;
   const up = $derived(one?.workers.filter((worker) => worker.alive).length ?? 0);
+  const largest = $derived(Math.max(0, ...Object.values(Object.groupBy(one?.workers ?? [], (worker) => worker.host)).map((all) => all?.length ?? 0)));
   const own = $derived(one?.hosts.find((host) => host.host === node.status?.address));
 
   async function vote(proposal: string, choice: string) {
@@ -126,6 +128,7 @@
     <ConfidentialWorkers {path} />
 
     <Card title={t.applications.hosts}>
+      {#if largest}<p class="soft"><Message text={t.applications.spread(largest, one.workers.length, one.application)} /></p>{/if}
       {#if one.hosts.length}
         <table>
           <thead>

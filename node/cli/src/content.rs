@@ -16,7 +16,7 @@ use crate::output::note;
 
 /// Where content addresses are fetched.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct GatewayArgs {
+pub(crate) struct IpfsArgs {
     /// HTTP gateway for `ipfs://` addresses; by default that of `IPFS_GATEWAY`, or of your IPFS node. What it sends is verified.
     #[arg(long, value_name = "URL")]
     pub(crate) ipfs_gateway: Option<String>,
@@ -35,7 +35,7 @@ fn cache() -> PathBuf {
         .join("sublet/ipfs")
 }
 
-impl GatewayArgs {
+impl IpfsArgs {
     pub(crate) fn gateway(&self) -> Result<Gateway, IpfsError> {
         Gateway::find(self.ipfs_gateway.as_deref())
     }

@@ -4,6 +4,10 @@ mod managers;
 mod replacing;
 mod versions;
 
+mod open_suite {
+    mod spread;
+}
+
 use std::{fs, path::Path};
 
 use alloy_primitives::Address;
@@ -23,7 +27,7 @@ use crate::{
 };
 
 /// Votes that take seconds, so that a test can wait for them on its chain's clock.
-const QUICK: [&str; 10] = [
+pub(crate) const QUICK: [&str; 10] = [
     "--voting-delay",
     "1s",
     "--voting-period",
@@ -37,7 +41,7 @@ const QUICK: [&str; 10] = [
 ];
 
 /// Two workers of the demo's guest; `epoch` is long enough for everything but where it is the subject.
-fn document(workers: u32, epoch: &str) -> String {
+pub(crate) fn document(workers: u32, epoch: &str) -> String {
     format!(
         "tosca_definitions_version: tosca_simple_yaml_1_3
 metadata: {{ template_name: shop }}
@@ -65,7 +69,7 @@ topology_template:
     )
 }
 
-fn write(dir: &Path, text: &str) -> String {
+pub(crate) fn write(dir: &Path, text: &str) -> String {
     let path = dir.join("shop.yaml");
     fs::write(&path, text).unwrap();
     path.to_str().unwrap().to_owned()

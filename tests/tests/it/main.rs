@@ -42,6 +42,7 @@ mod moves;
 mod nets;
 mod network;
 mod notify;
+mod open_suite;
 mod operator;
 mod overflow;
 mod own_image;

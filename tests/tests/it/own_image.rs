@@ -18,13 +18,13 @@ use sublet_tests::{command::until, trial::Trial};
 use crate::support::{ask, devnet, host, post_offer, reconfigured, told, unit, until_offers};
 
 /// What the disk below prints.
-const WORD: &str = "a disk of my own";
+pub(crate) const WORD: &str = "a disk of my own";
 /// A boot sector that sends the text behind it to the first serial port, and waits.
 const SECTOR: [u8; 21] = [
     0x31, 0xc0, 0x8e, 0xd8, 0xbe, 0x15, 0x7c, 0xac, 0x84, 0xc0, 0x74, 0x06, 0xba, 0xf8, 0x03, 0xee, 0xeb,
     0xf5, 0xf4, 0xeb, 0xfd,
 ];
-const BID: [&str; 9] =
+pub(crate) const BID: [&str; 9] =
     ["bid", "post", "--memory", "256MiB", "--for", "10m", "--max-rate", "0.0025 CTK/s", "--image"];
 
 pub(crate) fn disk() -> Vec<u8> {
@@ -72,7 +72,7 @@ pub(crate) fn serve(file: Vec<u8>) -> (SocketAddr, Arc<Mutex<Vec<usize>>>) {
 }
 
 /// Waits until the console of a lease's machine says something.
-async fn until_printed(buyer: &NodeProcess, id: &str, word: &str) {
+pub(crate) async fn until_printed(buyer: &NodeProcess, id: &str, word: &str) {
     until(word, Duration::from_secs(60), || async {
         let logs = ask(buyer, &["lease", "logs", id]).await;
         Ok(logs.stdout.contains(word).then_some(()))

@@ -78,6 +78,8 @@ topology_template:
     },
     short: (version: number, epoch: number): string => (epoch ? `version ${version}, epoch ${epoch}` : 'waiting for hosts'),
     up: (up: number, all: number): string => `${up} of ${all} ${all === 1 ? 'worker' : 'workers'} up`,
+    spread: (largest: number, all: number, address: string): string =>
+      `The largest account has ${largest} of ${all}. For operators, regions and clouds, run \`sublet infra spread ${address} --issuer DID\`.`,
     address: 'Address',
     specification: 'Specification',
     version: (version: number): string => `version ${version}`,

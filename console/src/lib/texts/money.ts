@@ -18,6 +18,18 @@ export const money = {
     feeNow: (fee: string): string => `That is ${fee} now.`,
     wasRelayed: (relayer: string, fee: string): string => `${relayer} has sent the transaction, for a fee of ${fee}.`,
     done: 'Done',
+    bridge: {
+      chain: { deposit: 'From the chain', withdraw: 'To the chain' },
+      own: 'The market’s own',
+      quote: 'Show the fee',
+      arrives: 'Arrives',
+      fees: 'Fees',
+      time: 'Time',
+      times: (usual: string, refund: string): string => `${usual && `About ${usual}. `}It is refunded if it is not delivered within ${refund}.`,
+      trust: 'You trust',
+      send: 'Send it',
+      started: 'The node is sending the transfer. The overview shows it until it has arrived.',
+    },
     rate: (symbol: string, dollars: string): string => `1 ${symbol} = $${dollars}, by the price feed`,
     noWallet:
       'This node does not have the account’s key, and this browser has no wallet. Install one, or use the command line where the key is.',

@@ -98,6 +98,13 @@ impl PaymentsClient<'_> {
         self.fee_for(Work::BRIDGE, native_price).await
     }
 
+    /// Whether this key has the gas to send such a withdrawal itself.
+    pub async fn can_send_bridge(self) -> Result<bool, ChainError> {
+        let gas = self.0.gas();
+        let balance = gas.balance().await?;
+        Ok(gas.is_free().await? || (balance > 0 && balance >= gas.price_of_work(Work::BRIDGE).await?))
+    }
+
     async fn fee_for(self, work: Work, native_price: u128) -> Result<u128, ChainError> {
         let wei = self.0.gas().price_of_work(work).await?;
         let cost: u128 = (U256::from(wei) * U256::from(native_price) / U256::from(WEI)).saturating_to();

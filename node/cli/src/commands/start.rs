@@ -25,7 +25,7 @@ use sublet_infra::specification::over_http;
 use sublet_ipfs::ContentAddress;
 
 use crate::{
-    content::{self, GatewayArgs},
+    content::{self, IpfsArgs},
     context::Context,
     offline::reach::reach_of_url,
     output::note,
@@ -60,7 +60,7 @@ pub(crate) struct StartArgs {
     #[arg(long, value_parser = values::sha256, value_name = "HEX", help_heading = "Machine")]
     image_sha256: Option<String>,
     #[command(flatten, next_help_heading = "Machine")]
-    gateway: GatewayArgs,
+    gateway: IpfsArgs,
     /// The machine's name, for commands and as its host name; by default made from the lease's id.
     #[arg(long, value_parser = host_name, value_name = "NAME", help_heading = "Machine")]
     name: Option<String>,

@@ -166,15 +166,16 @@ fn add_bridged(all: &mut Vec<Movement>, transfer: TransferInfo) {
     }
 }
 
-/// Such as `20 USDC from base: under way`.
-fn bridge_text(transfer: &TransferInfo) -> String {
+/// Such as `from base: under way`. A row that moves nothing also names the amount.
+fn bridge_text(row: &Movement) -> Option<String> {
+    let transfer = row.bridge.as_ref()?;
     let way = if transfer.direction == BridgeDirection::Deposit { "from" } else { "to" };
-    let state = if transfer.state == TransferState::Arrived {
-        String::new()
-    } else {
-        format!(": {}", transfer.state)
-    };
-    format!("{} {way} {}{state}", transfer.amount.about(), transfer.chain)
+    let place = format!("{way} {}", transfer.chain);
+    Some(match (row.what, transfer.state) {
+        (What::Bridge, state) => format!("{place}: {state}, {}", transfer.amount.about()),
+        (_, TransferState::Arrived) => place,
+        (_, state) => format!("{place}: {state}"),
+    })
 }
 
 /// Joins the wallet's transfers with those of its account in the Market. They differ where others take part: a relayer's fee, a
@@ -279,7 +280,7 @@ fn list(room: Room, all: &[Movement]) -> String {
         .column("what", |one| one.what)
         .column("wallet", |one| one.wallet.write(about))
         .column("market", |one| one.market.write(about))
-        .column("other chain", |one| or_empty(one.bridge.as_ref().map(bridge_text)))
+        .column("other chain", |one| or_empty(bridge_text(one)))
         .only_if(all.iter().any(|one| one.bridge.is_some()))
         .optional("lease", 3, |one| or_empty(one.lease.map(|lease| room.hex(lease))))
         .optional("with", 1, |one| or_empty(one.with.map(|with| room.account(with))))

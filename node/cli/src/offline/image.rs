@@ -19,7 +19,7 @@ use sublet_adapter_hypervisor::{
 use sublet_daemon::{backend::default_images, config::Config};
 
 use crate::{
-    content::{self, GatewayArgs},
+    content::{self, IpfsArgs},
     context::Context,
     output::{note, or_empty},
     table::{Facts, Table},
@@ -100,7 +100,7 @@ struct ImportArgs {
     #[arg(long, value_parser = values::sha256, value_name = "HEX")]
     sha256: Option<String>,
     #[command(flatten)]
-    gateway: GatewayArgs,
+    gateway: IpfsArgs,
     /// The image's name; by default the file name.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,

@@ -26,10 +26,10 @@ pub struct BridgeConfig {
     /// Across's `SpokePool` on the market's chain.
     #[schemars(with = "String", extend("format" = "address"))]
     pub spoke_pool: Address,
-    /// Its `SpokePoolPeriphery` there.
+    /// Across's `SpokePoolPeriphery` on the market's chain.
     #[schemars(with = "String", extend("format" = "address"))]
     pub periphery: Address,
-    /// Its `MulticallHandler` there.
+    /// Across's `MulticallHandler` on the market's chain.
     #[schemars(with = "String", extend("format" = "address"))]
     pub handler: Address,
     /// Another chain. Its name is what `--from` and `--to` take.
@@ -45,13 +45,13 @@ pub struct BridgedChainConfig {
     /// Its JSON-RPC endpoints, in order of preference.
     #[schemars(extend("format" = "URL"))]
     pub rpc_urls: Vec<String>,
-    /// The market's token there. It needs ERC-3009, and the same symbol and decimals.
+    /// The market's token on that chain. It needs ERC-3009, and the same symbol and decimals.
     #[schemars(with = "String", extend("format" = "address"))]
     pub token: Address,
-    /// Across's `SpokePool` there.
+    /// Across's `SpokePool` on that chain.
     #[schemars(with = "String", extend("format" = "address"))]
     pub spoke_pool: Address,
-    /// Its `SpokePoolPeriphery` there.
+    /// Across's `SpokePoolPeriphery` on that chain.
     #[schemars(with = "String", extend("format" = "address"))]
     pub periphery: Address,
 }

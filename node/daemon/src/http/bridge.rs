@@ -20,8 +20,7 @@ use super::{
 };
 use crate::state::ApiState;
 
-const TRUST: &str = "Across: its relayers deliver, UMA's oracle approves refunds, and its owners can pause and upgrade its \
-                     contracts; and whoever has written this route into your network file or configuration";
+const TRUST: &str = "Across's owners and oracle, and the author of this route";
 
 pub(super) fn routes() -> Routes<ApiState> {
     Routes::new()

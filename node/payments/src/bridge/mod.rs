@@ -115,7 +115,7 @@ impl Bridge {
             return Err(BridgeError::Unfit { chain: name_of(chain, route.credited_in.is_none()), why }.into());
         }
         let mut relay_node = None;
-        if wanted.direction == Direction::Withdrawal && !account.has_gas().await? {
+        if wanted.direction == Direction::Withdrawal && !self.core.chain.payments().can_send_bridge().await? {
             let (node, quote) = self.gasless.bridge_relayer(order.destination).await?;
             (relay_node, order.relayer, order.relay_fee) = (Some(node), quote.relayer, quote.fee);
         }

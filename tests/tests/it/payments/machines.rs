@@ -13,7 +13,8 @@ use super::{amount, assert_never_paid_gas, make_relayer, passed, usdc_devnet};
 use crate::support::{SOON, ask, host, told, until_ended, until_offers};
 
 const TOKEN: u128 = 10_u128.pow(18);
-const OFFER: [&str; 8] = ["offer", "post", "--memory", "256MiB", "--disk", "1GiB", "--price", "1/h"];
+pub(crate) const OFFER: [&str; 8] =
+    ["offer", "post", "--memory", "256MiB", "--disk", "1GiB", "--price", "1/h"];
 
 /// Stops the node that `sublet up` has left running in a home.
 pub(super) struct Started<'a>(pub(super) &'a Path, pub(super) &'a Path);
@@ -29,7 +30,7 @@ async fn balances(node: &NodeProcess) -> (u128, u128) {
     (amount(&wallet["wallet"]), amount(&wallet["free"]))
 }
 
-async fn assert_history_adds_up(node: &NodeProcess) {
+pub(crate) async fn assert_history_adds_up(node: &NodeProcess) {
     let history = told(node, &["wallet", "history"]).await;
     let sum = |column: &str| {
         let changes = history

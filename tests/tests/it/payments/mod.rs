@@ -1,6 +1,6 @@
 //! A market in USDC, on which buyers never have gas. `make payments-test` runs all of these.
 
-mod machines;
+pub(crate) mod machines;
 mod reservations;
 
 mod payments_suite {
@@ -27,7 +27,7 @@ use crate::support::{devnet_with_blocks, reconfigured};
 const FAKE_USDC: &str = include_str!("../../../../contracts/test/payments/FakeUsdc.json");
 
 /// A devnet without nodes, whose market trades in a token with USDC's decimals, permits and authorizations.
-async fn usdc_devnet(block_time: Duration) -> (TempDir, Devnet) {
+pub(crate) async fn usdc_devnet(block_time: Duration) -> (TempDir, Devnet) {
     let (dir, mut net) = devnet_with_blocks(block_time).await;
     let (key, url) = (net.wallet().await.unwrap(), net.chain.url().to_owned());
     let code: Bytes =
@@ -53,14 +53,14 @@ async fn make_relayer(net: &mut Devnet, name: &str) -> NodeProcess {
 }
 
 /// Fails if the address has gas, or has ever sent a transaction.
-async fn assert_never_paid_gas(net: &Devnet, address: Address) {
+pub(crate) async fn assert_never_paid_gas(net: &Devnet, address: Address) {
     let chain = net.chain.provider();
     let (gas, sent) =
         (chain.get_balance(address).await.unwrap(), chain.get_transaction_count(address).await.unwrap());
     assert!(gas.is_zero() && sent == 0, "{gas} wei, {sent} transactions");
 }
 
-fn amount(value: &Value) -> u128 {
+pub(crate) fn amount(value: &Value) -> u128 {
     value.as_str().unwrap().parse().unwrap()
 }
 

@@ -15,7 +15,7 @@ use sublet_trust::confidential::{SealError, SealScope};
 
 use crate::{
     ask::despite,
-    content::{GatewayArgs, is_address},
+    content::{IpfsArgs, is_address},
     errors::{Refused, refuse},
     output::note,
 };
@@ -26,7 +26,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 pub(super) async fn check(
     specification: &Specification,
     scope: SealScope,
-    gateway: &GatewayArgs,
+    gateway: &IpfsArgs,
     yes: bool,
 ) -> anyhow::Result<()> {
     let mut warnings = unsealed(specification, scope)?;
@@ -40,10 +40,7 @@ pub(super) async fn check(
 
 /// Hosts check an artifact by its checksum, so this refuses one that is not that of the bytes which its CID names. One that
 /// cannot be fetched needs no confirmation, because each host has a gateway of its own.
-pub(super) async fn check_content(
-    specification: &Specification,
-    gateway: &GatewayArgs,
-) -> Result<(), Refused> {
+pub(super) async fn check_content(specification: &Specification, gateway: &IpfsArgs) -> Result<(), Refused> {
     for Artifact { name, kind, uri, sha256 } in all_of(specification).iter().filter(|it| is_address(&it.uri))
     {
         match gateway.sha256(uri).await {

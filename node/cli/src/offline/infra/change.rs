@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     ask::despite,
-    content::GatewayArgs,
+    content::IpfsArgs,
     context::Context,
     errors::refuse,
     offline::unlock::{self, PassphraseArgs},
@@ -69,7 +69,7 @@ pub(crate) struct Change {
     /// The specification, in YAML or JSON.
     file: PathBuf,
     #[command(flatten)]
-    gateway: GatewayArgs,
+    gateway: IpfsArgs,
     /// Skip the confirmation about images that hosts may be unable to fetch.
     #[arg(long, short)]
     yes: bool,

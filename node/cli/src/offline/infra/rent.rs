@@ -7,7 +7,7 @@ use sublet_market::pricing::Price;
 
 use crate::{
     commands::{deploy, price_limit},
-    content::GatewayArgs,
+    content::IpfsArgs,
     context::Context,
     errors::{Refused, refuse},
     values,
@@ -41,7 +41,7 @@ pub(super) struct Rent {
     #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
     budget: Option<u128>,
     #[command(flatten)]
-    pub(super) gateway: GatewayArgs,
+    pub(super) gateway: IpfsArgs,
     /// Skip the confirmation.
     #[arg(long, short)]
     pub(super) yes: bool,

@@ -52,7 +52,7 @@ pub(crate) struct Deploy {
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
     #[command(flatten)]
-    content: crate::content::GatewayArgs,
+    content: crate::content::IpfsArgs,
     #[command(flatten)]
     variables: Variables,
     /// Send the image from this host's Docker, so that machines pull nothing and get no registry login.

@@ -27,7 +27,7 @@ use crate::{
         },
         quote,
     },
-    content::GatewayArgs,
+    content::IpfsArgs,
     context::Context,
     output::note,
     values,
@@ -74,7 +74,7 @@ pub(crate) struct Retry {
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
     #[command(flatten)]
-    gateway: GatewayArgs,
+    gateway: IpfsArgs,
     /// Keep the shared files that the job has, even if they have changed here.
     #[arg(long, conflicts_with = "share")]
     keep_shared: bool,

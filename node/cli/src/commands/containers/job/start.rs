@@ -31,7 +31,7 @@ use crate::{
         },
         quote,
     },
-    content::GatewayArgs,
+    content::IpfsArgs,
     context::Context,
     errors::{Refused, refuse},
     output::note,
@@ -78,7 +78,7 @@ struct Spec {
     #[arg(long, value_name = "PATH")]
     share: Vec<PathBuf>,
     #[command(flatten)]
-    gateway: GatewayArgs,
+    gateway: IpfsArgs,
     #[command(flatten)]
     variables: Variables,
     /// The most to spend in all; required. The job pauses there.
