@@ -18,6 +18,7 @@
 //! # }
 //! ```
 
+mod across;
 #[cfg(target_os = "linux")]
 pub mod anvil;
 mod beacon;
@@ -72,8 +73,9 @@ mod version;
 mod watcher;
 mod witness;
 
+pub use across::{BridgeEnd, Route, market_call};
 pub use beacon::HashChain;
-pub use bridge::{BridgeClient, BridgeEnd, Observed, PoolPayment, Route, market_call};
+pub use bridge::{BridgeClient, Observed, PoolPayment};
 pub use call::{Call, TxReport};
 pub use client::{
     Chain, ChainOptions,

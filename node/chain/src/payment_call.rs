@@ -15,7 +15,7 @@ use sublet_market::{
 };
 
 use crate::{
-    bridge::Route,
+    across::Route,
     calldata::{call_for, multicall, signature_bytes, split},
     deployment::{DEPOSITS, Deployment, RECLAIMS, VOUCHERS},
     error::ChainError,

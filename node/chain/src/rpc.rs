@@ -370,6 +370,22 @@ impl Rpc {
         C::abi_decode_returns(&answer).map_err(|e| ChainError::Decode { what, reason: e.to_string() })
     }
 
+    /// A view in the pending state; `None` if the contract has no such function.
+    pub(crate) async fn optional_view<C: SolCall>(
+        &self,
+        what: &'static str,
+        contract: Address,
+        call: C,
+    ) -> Result<Option<C::Return>, ChainError> {
+        let request = TransactionRequest::default().to(contract).input(call.abi_encode().into());
+        let asked = self.provider().call(request).block(BlockId::pending());
+        match self.ask_plainly("eth_call", asked).await? {
+            Ok(answer) => Ok(C::abi_decode_returns(&answer).ok()),
+            Err(Refusal { reverted: true, .. }) => Ok(None),
+            Err(Refusal { reason, .. }) => Err(ChainError::Decode { what, reason }),
+        }
+    }
+
     /// Reads a contract's list page by page. `call` takes the number of items to skip and the number to return.
     pub(crate) async fn view_list<T: Send, C: SolCall<Return = Vec<T>> + Send>(
         &self,

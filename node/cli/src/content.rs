@@ -5,12 +5,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use alloy_primitives::{B256, hex};
-use anyhow::Context as _;
+use alloy_primitives::{B256, hex, keccak256};
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use sublet_base::os;
-use sublet_ipfs::{ContentAddress, Gateway, IpfsError, SCHEME};
+use sublet_ipfs::{ContentAddress, Gateway, IpfsError, SCHEME, address_of};
 
 use crate::output::note;
 
@@ -78,23 +78,42 @@ impl IpfsArgs {
         Box::pin(saved).await.with_context(|| format!("cannot use {address}"))
     }
 
-    /// The same paths, with a copy in the cache in the place of each content address.
+    /// The same paths, with a copy in the cache in the place of each `ipfs://…` and `NAME=ipfs://…`.
     pub(crate) async fn fetched(&self, paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         let mut all = Vec::new();
         for path in paths {
-            let Some(address) = path.to_str().filter(|text| is_address(text)) else {
-                all.push(path.clone());
-                continue;
-            };
-            let parsed: ContentAddress = address.parse()?;
-            let folder = cache().join(hex::encode(&alloy_primitives::keccak256(parsed.to_string())[..16]));
-            let copy = folder.join(parsed.file_name());
-            if !copy.exists() {
-                fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-                self.save(address, &copy).await?;
-            }
-            all.push(copy);
+            let text = path.to_str().unwrap_or_default();
+            all.push(match text.split_once('=').filter(|(_, address)| is_address(address)) {
+                _ if is_address(text) => self.copy_of(text, None).await?,
+                Some((name, address)) => self.copy_of(address, Some(name)).await?,
+                None => path.clone(),
+            });
         }
         Ok(all)
+    }
+
+    /// A copy that has changed since it was fetched is fetched again.
+    async fn copy_of(&self, address: &str, name: Option<&str>) -> anyhow::Result<PathBuf> {
+        let parsed: ContentAddress = address.parse()?;
+        let name = name.map_or_else(|| parsed.file_name(), str::to_owned);
+        ensure!(
+            Path::new(&name).file_name() == Some(name.as_ref()),
+            "{name:?} is no plain name: write it as data={address}"
+        );
+        let folder = cache().join(hex::encode(&keccak256(format!("{parsed} {name}"))[..16]));
+        let copy = folder.join(name);
+        // The address's own CID depends on how its publisher has split the files.
+        let record = folder.with_extension("cid");
+        let hash = async || address_of(&copy, &|_| false).await.map(|cid| cid.to_string());
+        if hash().await.is_ok_and(|now| fs::read_to_string(&record).is_ok_and(|then| then == now)) {
+            return Ok(copy);
+        }
+        let emptied = if folder.exists() { fs::remove_dir_all(&folder) } else { Ok(()) };
+        emptied
+            .and_then(|()| fs::create_dir_all(&folder))
+            .with_context(|| format!("cannot write {}", folder.display()))?;
+        self.save(address, &copy).await?;
+        fs::write(&record, hash().await?).with_context(|| format!("cannot write {}", record.display()))?;
+        Ok(copy)
     }
 }

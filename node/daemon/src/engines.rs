@@ -16,7 +16,7 @@ use sublet_store::Store;
 use sublet_trust::{
     applications::{Orchestrator, OrchestratorSettings, WorkerWatch},
     confidential::{ConfidentialSettings, Outside},
-    credentials::Credentials,
+    credentials::{Credentials, HostCredentials},
     uptime::{self, Validator},
     usage::anchors,
 };
@@ -113,9 +113,8 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
         let engine =
             Orchestrator::new(&state.services.applications, workers, settings, home.clone(), stop.clone());
         tasks.spawn(engine.run(stop.clone()));
-        tasks.spawn(
-            Arc::clone(&state.services.credentials).show_certificate(section.application, stop.clone()),
-        );
+        let credentials = HostCredentials(Arc::clone(&state.services.credentials));
+        tasks.spawn(credentials.show_certificate(section.application, stop.clone()));
     }
     Ok((state, tasks))
 }

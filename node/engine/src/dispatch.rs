@@ -24,6 +24,7 @@ use sublet_market::{
 use sublet_p2p::{
     Inbound, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder, SyncedOrders, Verdict, node_key,
 };
+use sublet_payments::gasless;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -144,13 +145,7 @@ fn take_request(
                 let reply = Box::pin(answer_about_access(&services, node, inquiry)).await;
                 moves::answer_with(&mut stream, &reply).await;
             }
-            Some(Request::Inquiry(
-                inquiry @ (Inquiry::RelayQuote(_)
-                | Inquiry::Relay(_)
-                | Inquiry::BridgeQuote { .. }
-                | Inquiry::Bridge(_)
-                | Inquiry::EndSponsored { .. }),
-            )) => {
+            Some(Request::Inquiry(inquiry)) if gasless::answers(&inquiry) => {
                 lanes.relays.spawn(node, &going, async move {
                     let reply = Box::pin(services.gasless.answer(node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;

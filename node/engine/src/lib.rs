@@ -104,6 +104,13 @@ pub struct Services {
     recorder: Arc<Recorder>,
 }
 
+/// The uptime service, and the workers of applications, which hear what it hears.
+fn uptime_and_workers(core: &Arc<Core>) -> (Arc<UptimeService>, Arc<Workers>) {
+    let workers = Arc::<Workers>::default();
+    let listener = Arc::clone(&workers);
+    (Arc::new(UptimeService::new(Arc::clone(core), move |heard| listener.hear(heard))), workers)
+}
+
 impl Services {
     /// Connects the parts, and starts none of them.
     pub fn new(
@@ -115,9 +122,7 @@ impl Services {
         ingress: Option<RouteSettings>,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let workers = Arc::<Workers>::default();
-        let listener = Arc::clone(&workers);
-        let uptime = Arc::new(UptimeService::new(Arc::clone(core), move |heard| listener.hear(heard)));
+        let (uptime, workers) = uptime_and_workers(core);
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
         let bridge = gasless.bridge.clone();
         let gasless = Gasless::new(core, gasless);

@@ -111,9 +111,7 @@ impl TreeWriter<'_> {
                 self.file.iter_mut().try_for_each(|file| file.write_all(segment.as_bytes())).map_err(at(path))
             }
             // Whoever uses the result would follow it to a file of this host.
-            ContinuedWalk::Symlink(_, _, path, _) if path == Path::new(ROOT) => {
-                Err(malformed("it is a link"))
-            }
+            ContinuedWalk::Symlink(_, _, path, _) if path == Path::new(ROOT) => Err(IpfsError::Link),
             ContinuedWalk::Symlink(target, _, path, _) => {
                 link(std::str::from_utf8(target).map_err(malformed)?, &self.place(path)?).map_err(at(path))
             }

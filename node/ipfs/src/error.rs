@@ -34,6 +34,8 @@ pub enum IpfsError {
     NotFound(String),
     #[error("it is a folder or a link: add the path of a file, as in ipfs://CID/NAME")]
     NotAFile,
+    #[error("it is a symbolic link: name its target, or the folder that it is in")]
+    Link,
     #[error("{0} is a special file, or its name is not UTF-8: move it away")]
     Unpackable(PathBuf),
     #[error("the IPFS node has not imported it ({0}): check that it runs, or write a file with --car FILE")]

@@ -4,6 +4,7 @@
 pub mod bridge;
 pub mod gasless;
 pub mod reserved;
+pub mod routes;
 pub mod sponsors;
 
 use sublet_core::{Core, EngineError, error::WalletError};

@@ -73,3 +73,16 @@ impl BridgeTransfer {
 }
 
 row!(BridgeTransfer, "bridge_transfers", |row| row.id.to_vec());
+
+/// The part of a payment of the bridge that counts as one transfer's refund.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BridgeRefund {
+    /// The transfer's id.
+    pub transfer: B256,
+    /// The payment's transaction.
+    pub tx: B256,
+    /// The token's coins.
+    pub coins: u128,
+}
+
+row!(BridgeRefund, "bridge_refunds", |row| row.transfer.to_vec());

@@ -65,7 +65,7 @@ pub use self::addresses::{
 };
 pub use self::attested::Attested;
 pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditLog, AuditNote, audit_digest, check_audit};
-pub use self::bridge::{BridgeStage, BridgeTransfer};
+pub use self::bridge::{BridgeRefund, BridgeStage, BridgeTransfer};
 pub use self::credentials::HeldCredential;
 pub use self::deployments::{DeployedMachine, Deployment, Loss, Note, Suspension, TimeLimit, Wanted};
 pub use self::downtimes::Downtimes;

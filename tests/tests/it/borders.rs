@@ -196,7 +196,8 @@ fn the_crates_below_the_services_touch_none_of_their_tables() {
 fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
     let crates = ["engine", "daemon"].iter().chain(&SERVICES).chain(&BELOW_SERVICES);
     let found: Vec<_> = crates.flat_map(|name| files_with(name, &["all_and_past"])).collect();
-    assert_eq!(found, ["http/bids.rs", "http/jobs.rs", "http/leases.rs"], "give the store an index instead");
+    let lists = ["http/bids.rs", "http/bridge.rs", "http/jobs.rs", "http/leases.rs"];
+    assert_eq!(found, lists, "give the store an index instead");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use sublet_market::{
     sponsor::{VoucherState, VoucherTerms},
 };
 
-use super::{Chain, stake::WEI};
+use super::{Chain, stake::WEI, token::token_digest};
 use crate::{
     call::TxReport,
     deployment::{DEPOSITS, RECLAIMS, VOUCHERS},
@@ -67,7 +67,7 @@ impl PaymentsClient<'_> {
                 validBefore: U256::from(order.valid_until).saturating_add(U256::ONE),
                 nonce,
             };
-            let digest = self.0.rpc().token_digest(token, authorization.eip712_hash_struct()).await?;
+            let digest = token_digest(self.0.rpc(), token, authorization.eip712_hash_struct()).await?;
             return Ok(Some(DepositDigests::Authorization(digest)));
         }
         let permit = self.0.token().permit_for(deposits, order.total(), order.valid_until).await?;

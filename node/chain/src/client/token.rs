@@ -5,16 +5,12 @@ use alloy::{
     network::TransactionBuilder as _,
     providers::Provider as _,
     rpc::types::{BlockId, TransactionRequest},
-    sol_types::{SolCall, SolValue as _},
+    sol_types::{SolCall as _, SolValue as _},
 };
 use alloy_primitives::{Address, B256, U256, keccak256};
 use sublet_contracts::CloudToken;
 
-use crate::{
-    client::Chain,
-    error::ChainError,
-    rpc::{Refusal, Rpc},
-};
+use crate::{client::Chain, error::ChainError, rpc::Rpc};
 
 /// The type that ERC-2612 has signed.
 const PERMIT: &str = "Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)";
@@ -62,7 +58,7 @@ impl TokenClient<'_> {
         // The pending state of a node that lags lacks the last deposit.
         let nonce = pending.max(self.0.rpc().view(what, token, CloudToken::noncesCall { owner }).await?);
         let permit = (keccak256(PERMIT), owner, spender, U256::from(coins), nonce, U256::from(deadline));
-        self.0.rpc().token_digest(token, keccak256(permit.abi_encode())).await.map(Some)
+        token_digest(self.0.rpc(), token, keccak256(permit.abi_encode())).await.map(Some)
     }
 
     /// How much the Market may take from the wallet of `owner`, in base units.
@@ -89,29 +85,11 @@ impl TokenClient<'_> {
     }
 }
 
-impl Rpc {
-    /// The digest of a struct in a token's EIP-712 domain.
-    pub(crate) async fn token_digest(&self, token: Address, hash_struct: B256) -> Result<B256, ChainError> {
-        let call = CloudToken::DOMAIN_SEPARATORCall {};
-        let separator = self.view("the token's DOMAIN_SEPARATOR", token, call).await?;
-        Ok(keccak256([&[0x19, 0x01], separator.as_slice(), hash_struct.as_slice()].concat()))
-    }
-
-    /// A view in the pending state; `None` if the contract has no such function.
-    pub(crate) async fn optional_view<C: SolCall>(
-        &self,
-        what: &'static str,
-        contract: Address,
-        call: C,
-    ) -> Result<Option<C::Return>, ChainError> {
-        let request = TransactionRequest::default().to(contract).input(call.abi_encode().into());
-        let asked = self.provider().call(request).block(BlockId::pending());
-        match self.ask_plainly("eth_call", asked).await? {
-            Ok(answer) => Ok(C::abi_decode_returns(&answer).ok()),
-            Err(Refusal { reverted: true, .. }) => Ok(None),
-            Err(Refusal { reason, .. }) => Err(ChainError::Decode { what, reason }),
-        }
-    }
+/// The digest of a struct in a token's EIP-712 domain.
+pub(crate) async fn token_digest(rpc: &Rpc, token: Address, hash_struct: B256) -> Result<B256, ChainError> {
+    let separator =
+        rpc.view("the token's DOMAIN_SEPARATOR", token, CloudToken::DOMAIN_SEPARATORCall {}).await?;
+    Ok(keccak256([&[0x19, 0x01], separator.as_slice(), hash_struct.as_slice()].concat()))
 }
 
 #[cfg(test)]

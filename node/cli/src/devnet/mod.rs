@@ -270,6 +270,7 @@ impl<C: DevChain> Devnet<C> {
         let mut trouble = Vec::new();
         for node in &self.remains.nodes {
             trouble.extend(node.remove_machines().await);
+            trouble.extend(node.remove_kept_disks().await);
         }
         self.chain.stop().await;
         // What the adapter could not remove is killed here; only what is there after that is left behind.

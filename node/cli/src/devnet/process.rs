@@ -240,6 +240,24 @@ impl NodeProcess {
         trouble
     }
 
+    /// The same for the disks that they keep. A container server's are not in the network's folder, and would stay for ever.
+    pub(super) async fn remove_kept_disks(&self) -> Vec<String> {
+        let mut trouble = Vec::new();
+        for adapter in self.adapters() {
+            let Some(disks) = adapter.capabilities().kept_disks else { continue };
+            let removed = async {
+                for disk in disks.kept().await? {
+                    adapter.deprovision(disk.lease).await?;
+                }
+                Ok::<_, AdapterError>(())
+            };
+            trouble.extend(
+                removed.await.err().map(|error| format!("a kept disk of node '{}': {error}", self.name)),
+            );
+        }
+        trouble
+    }
+
     /// The machines that this node sells, as its adapter sees them; none if it does not provide.
     pub async fn machines(&self) -> Result<Vec<Instance>, AdapterError> {
         match self.adapters().first() {

@@ -166,15 +166,15 @@ fn add_bridged(all: &mut Vec<Movement>, transfer: TransferInfo) {
     }
 }
 
-/// Such as `from base: under way`. A row that moves nothing also names the amount.
+/// Such as `under way: from base`; the state comes first, because the column may be cut. A row that moves nothing also names the amount.
 fn bridge_text(row: &Movement) -> Option<String> {
     let transfer = row.bridge.as_ref()?;
     let way = if transfer.direction == BridgeDirection::Deposit { "from" } else { "to" };
     let place = format!("{way} {}", transfer.chain);
     Some(match (row.what, transfer.state) {
-        (What::Bridge, state) => format!("{place}: {state}, {}", transfer.amount.about()),
+        (What::Bridge, state) => format!("{state}: {} {place}", transfer.amount.about()),
         (_, TransferState::Arrived) => place,
-        (_, state) => format!("{place}: {state}"),
+        (_, state) => format!("{state}: {place}"),
     })
 }
 

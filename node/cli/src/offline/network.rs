@@ -160,6 +160,11 @@ impl Create {
                 "this home's market is paid in {symbol} ({token}): leave out --token, or make a new market with another --home"
             );
         }
+        if bridge.is_none() && config.bridge.is_some() {
+            note(
+                "note: the file gets no routes, because those of node.toml may have private endpoints: pass --bridge FILE",
+            );
+        }
         let (name, rpc_urls) = (self.name, self.rpc_url);
         let network = Network {
             name,

@@ -129,6 +129,10 @@ impl Network {
         if let Some(fault) = self.bridge.as_ref().and_then(BridgeConfig::fault) {
             return wrong("bridge", fault);
         }
+        let mut bridged = self.bridge.iter().flat_map(|bridge| bridge.chains.values());
+        if bridged.any(|chain| chain.chain_id == self.deployment.chain_id) {
+            return wrong("bridge", "has a route to the market's own chain: correct that chain_id");
+        }
         let is_peer = |text: &String| text.parse::<Multiaddr>().is_ok_and(|address| !address.is_empty());
         if self.bootstrap.len() > MAX_ENTRIES || !self.bootstrap.iter().all(is_peer) {
             return wrong("bootstrap", "are not up to 16 peers, like /ip4/ADDRESS/tcp/4001/p2p/PEERID");

@@ -11,7 +11,7 @@ use sublet_contracts::Application as Contract;
 use sublet_core::EngineError;
 use sublet_identity::{Credential, Did};
 use sublet_market::text::clean;
-use sublet_trust::credentials::Credentials;
+use sublet_trust::credentials::HostCredentials;
 
 use super::AT_ONCE;
 
@@ -24,7 +24,7 @@ struct Host {
 }
 
 pub(crate) async fn spread(
-    credentials: &Credentials,
+    credentials: &HostCredentials,
     application: &Application,
     issuers: &[Did],
 ) -> Result<Spread, EngineError> {
@@ -37,7 +37,7 @@ pub(crate) async fn spread(
             return Ok(Host { account, workers, shown: Ok(Vec::new()) });
         }
         let view = application.ask(Contract::hostCall { account }).await?;
-        let shown = credentials.of_host(account, view.node, view.certificate, issuers).await?;
+        let shown = credentials.of(account, view.node, view.certificate, issuers).await?;
         Ok::<_, EngineError>(Host { account, workers, shown })
     };
     let hosts: Vec<Host> = stream::iter(counts).map(look).buffered(AT_ONCE).try_collect().await?;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use sublet_base::{home::Home, text_file};
 use sublet_chain::{BridgeEnd, Preset, SendOptions};
 use sublet_market::text::is_deceptive;
-use sublet_payments::bridge::{BridgeSettings, OtherChain};
+use sublet_payments::routes::{BridgeSettings, OtherChain};
 
 use super::{WEI_PER_GWEI, problem::is_http};
 

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::amount::{BASE_UNITS_PER_CTK, ctk};
-use sublet_payments::{bridge::BridgeSettings, gasless::GaslessSettings};
+use sublet_payments::{gasless::GaslessSettings, routes::BridgeSettings};
 
 use super::{
     ChainConfig,

@@ -11,6 +11,7 @@ use sublet_api::{
     types::Transaction,
 };
 use sublet_chain::{Application, Proposal};
+use sublet_trust::credentials::HostCredentials;
 
 use super::{
     error::{ApiError, Reply},
@@ -44,7 +45,8 @@ pub(super) async fn spread(
         body.issuers.iter().map(|text| text.parse()).collect();
     let issuers = issuers.map_err(|error| ApiError::invalid(format!("an issuer is no DID: {error}")))?;
     let application = state.core.chain.infra().application(address).await?;
-    Ok(Json(Box::pin(applications::spread(&state.services.credentials, &application, &issuers)).await?))
+    let credentials = HostCredentials(state.services.credentials.clone());
+    Ok(Json(Box::pin(applications::spread(&credentials, &application, &issuers)).await?))
 }
 
 pub(super) async fn vote(

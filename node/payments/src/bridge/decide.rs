@@ -2,7 +2,7 @@
 
 use sublet_chain::{Observed, PoolPayment};
 use sublet_market::bridge::BridgeOrder;
-use sublet_store::{BridgeStage, BridgeTransfer};
+use sublet_store::{BridgeRefund, BridgeStage};
 
 /// Seconds beyond a deadline after which a reorganisation is no longer expected to put a transaction before it.
 const MARGIN: u64 = 60;
@@ -20,9 +20,9 @@ pub(super) fn stage_of(order: &BridgeOrder, departure: Observed, arrival: Observ
 }
 
 /// Whether a payment has room for the refund of `order`, beside the transfers that it is known to refund.
-pub(super) fn refunds(payment: &PoolPayment, order: &BridgeOrder, others: &[BridgeTransfer]) -> bool {
-    let refunded = others.iter().filter(|other| other.final_tx == Some(payment.tx));
-    let needed = refunded.map(|other| other.signed.order.input).fold(order.input, u128::saturating_add);
+pub(super) fn refunds(payment: &PoolPayment, order: &BridgeOrder, others: &[BridgeRefund]) -> bool {
+    let refunded = others.iter().filter(|other| other.tx == payment.tx);
+    let needed = refunded.map(|other| other.coins).fold(order.input, u128::saturating_add);
     payment.at > u64::from(order.fill_deadline) && payment.coins >= needed
 }
 

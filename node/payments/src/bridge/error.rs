@@ -39,7 +39,7 @@ pub enum BridgeError {
         format_amount(*.fee)
     )]
     TooDear { fee: u128 },
-    #[error("fees of {} would take the whole amount: move more at once", format_amount(*.fees))]
+    #[error("fees of {} would take too much of the amount: move more at once", format_amount(*.fees))]
     BelowFees { fees: u128 },
     #[error("the peer that was to send it has not: {why}")]
     NotRelayed { why: String },

@@ -95,10 +95,13 @@ fn judge(
     let coins = |text: &str| text.parse::<u128>().map_err(|_| no_quote("its answer has a wrong amount"));
     let min = coins(&suggestion.limits.min_deposit)?;
     let max = coins(&suggestion.limits.max_deposit)?;
-    if suggestion.is_amount_too_low || !(min..=max).contains(&input) {
+    if !(min..=max).contains(&input) {
         return Err(BridgeError::OutOfLimits { min: token.base_units(min), max: token.base_units(max) });
     }
     let fee = coins(&suggestion.total_relay_fee.total)?;
+    if suggestion.is_amount_too_low {
+        return Err(BridgeError::BelowFees { fees: token.base_units(fee) });
+    }
     if fee > input / MAX_FEE_DIVISOR {
         return Err(BridgeError::TooDear { fee: token.base_units(fee) });
     }

@@ -9,13 +9,13 @@ use sublet_core::{
     EngineError,
     incidents::{BRIDGE_EXPIRED, BRIDGE_REFUNDED},
 };
-use sublet_market::amount::format_amount;
+use sublet_market::{amount::format_amount, relay::Direction};
 use sublet_runtime::{Reconciler, Runner};
-use sublet_store::{BridgeStage, BridgeTransfer};
+use sublet_store::{BridgeRefund, BridgeStage, BridgeTransfer};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{Bridge, BridgeError, decide};
+use super::{Bridge, BridgeError, Wanted, decide};
 
 /// The pause between passes while a transfer is new, and later.
 const QUICK_POLL: Duration = Duration::from_secs(2);
@@ -115,6 +115,10 @@ impl Follower {
         let bridge = &self.bridge;
         let BridgeTransfer { route, signed, .. } = transfer;
         if transfer.is_deposit() {
+            // Another transfer may have spent the tokens since this one was checked.
+            let amount = bridge.core.chain.deployment().unit().base_units(signed.order.total());
+            let wanted = Wanted { direction: Direction::Deposit, chain: &transfer.chain, amount, fee: None };
+            bridge.check_funds(&transfer.chain, wanted, origin).await?;
             let options = bridge.other_chain(&transfer.chain, route)?.send.clone();
             origin.send(route, signed, bridge.core.account.signer(), options).await?;
         } else if let Some(node) = transfer.relay_node {
@@ -139,11 +143,15 @@ impl Follower {
     ) -> Result<(), EngineError> {
         let order = transfer.signed.order;
         let (payments, next) = origin.payments_to(order.owner, transfer.origin_block).await?;
-        let others = self.bridge.core.store.all_and_past::<BridgeTransfer>()?;
-        match payments.iter().find(|payment| decide::refunds(payment, &order, &others)) {
-            Some(payment) => (transfer.stage, transfer.final_tx) = (BridgeStage::Refunded, Some(payment.tx)),
-            None => transfer.origin_block = next,
-        }
+        let store = &self.bridge.core.store;
+        let others = store.all_where(|refund: &BridgeRefund| refund.transfer != transfer.id)?;
+        let Some(payment) = payments.iter().find(|payment| decide::refunds(payment, &order, &others)) else {
+            transfer.origin_block = next;
+            return Ok(());
+        };
+        store.put(&BridgeRefund { transfer: transfer.id, tx: payment.tx, coins: order.input })?;
+        transfer.stage = BridgeStage::Refunded;
+        transfer.final_tx = Some(payment.tx);
         Ok(())
     }
 

@@ -7,7 +7,6 @@ mod decide;
 mod error;
 mod fees;
 mod follow;
-mod routes;
 
 use std::sync::Arc;
 
@@ -22,11 +21,11 @@ use sublet_market::{
 use sublet_store::{BridgeStage, BridgeTransfer};
 use tokio::sync::Notify;
 
-pub use self::{
-    error::BridgeError,
+pub use self::error::BridgeError;
+use crate::{
+    gasless::Gasless,
     routes::{BridgeSettings, OtherChain},
 };
-use crate::gasless::Gasless;
 
 /// Seconds for which an order can be sent.
 const VALID_FOR: u32 = 300;
@@ -91,14 +90,19 @@ impl Bridge {
         let account = &self.core.account;
         let deployment = self.core.chain.deployment();
         let token = deployment.unit();
-        let settings = self.settings.as_deref().ok_or(BridgeError::NoBridge)?;
-        let (chain, other) = settings.named(wanted.chain)?;
-        account.require_own_key(if wanted.direction == Direction::Deposit {
-            "deposit"
-        } else {
-            "withdraw"
+        let settings =
+            self.settings.as_deref().filter(|it| !it.chains.is_empty()).ok_or(BridgeError::NoBridge)?;
+        let (chain, other) = settings.named(wanted.chain).ok_or_else(|| BridgeError::UnknownChain {
+            name: sublet_market::text::clean(wanted.chain),
+            known: self.chains().join(", "),
         })?;
-        account.require_payable(wanted.amount, "the amount")?;
+        let verb = if wanted.direction == Direction::Deposit { "deposit" } else { "withdraw" };
+        account.require_own_key(verb)?;
+        account.require_payable(wanted.amount, verb)?;
+        wanted
+            .fee
+            .filter(|fee| *fee > 0)
+            .map_or(Ok(()), |fee| account.require_payable(fee, "offer a fee of"))?;
         deployment.require_current()?;
         let route = settings.route(wanted.direction, other.end, deployment);
         let (origin, destination) = self.clients(chain, &route).await?;
@@ -221,9 +225,8 @@ impl Bridge {
                 return Err(BridgeError::Unfit { chain: name_of(chain, is_markets), why }.into());
             }
         }
-        // The pool would pay an address without code, and call nothing.
-        if !self.core.chain.has_code(route.handler).await? {
-            let why = format!("its handler {} is no contract", route.handler);
+        if !ends[usize::from(is_deposit)].is_handler(route.handler).await? {
+            let why = format!("its handler {} is no MulticallHandler", route.handler);
             return Err(BridgeError::Unfit { chain: name_of(chain, true), why }.into());
         }
         Ok(())

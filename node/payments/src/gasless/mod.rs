@@ -30,7 +30,7 @@ use self::{
     relayer::{Relayer, Service},
     tenants::TenantEnds,
 };
-use crate::bridge::BridgeSettings;
+use crate::routes::BridgeSettings;
 
 /// Connected peers, and providers in the book, that are asked for a quote.
 const MAX_ASKED: usize = 16;
@@ -76,6 +76,13 @@ enum RelayedCall {
         end: LeaseEnd,
         worth: u128,
     },
+}
+
+/// Whether an inquiry is for [`Gasless::answer`].
+#[must_use]
+pub fn answers(inquiry: &Inquiry) -> bool {
+    use Inquiry::{Bridge, BridgeQuote, EndSponsored, Relay, RelayQuote};
+    matches!(inquiry, RelayQuote(_) | Relay(_) | BridgeQuote { .. } | Bridge(_) | EndSponsored { .. })
 }
 
 /// Both ends of relaying.

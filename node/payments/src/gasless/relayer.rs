@@ -17,7 +17,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, StoreError};
 use tokio::time::Instant;
 
-use crate::bridge::BridgeSettings;
+use crate::routes::BridgeSettings;
 
 /// How long a quoted fee is given out again, so that untrusted peers' questions cost few requests to the endpoint.
 const FEE_LIFE: Duration = Duration::from_secs(5);

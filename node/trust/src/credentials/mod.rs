@@ -16,6 +16,7 @@ use sublet_identity::Requirements;
 pub use self::{
     held::{NewCredential, check_status},
     issuers::{Documents, Issuers},
+    of_hosts::HostCredentials,
 };
 
 /// The credentials service.

@@ -19,9 +19,12 @@ use super::{
 /// A certificate changes only when its host joins anew, and may be added to the store later.
 const CERTIFICATE_POLL: Duration = Duration::from_secs(600);
 
-impl Credentials {
+/// Fetches the credentials of hosts, and shows this node's own.
+pub struct HostCredentials(pub Arc<Credentials>);
+
+impl HostCredentials {
     /// A host's valid credentials from these issuers, or why it has none. `node` and `certificate` are those on chain.
-    pub async fn of_host(
+    pub async fn of(
         &self,
         host: Address,
         node: B256,
@@ -29,7 +32,7 @@ impl Credentials {
         issuers: &[Did],
     ) -> Result<Result<Vec<Credential>, String>, EngineError> {
         let mut offered = BTreeSet::new();
-        for (_, offer) in self.core.book.lock().offers().filter(|(_, offer)| offer.order.provider == host) {
+        for (_, offer) in self.0.core.book.lock().offers().filter(|(_, offer)| offer.order.provider == host) {
             offered.extend(
                 Reference::among(offer.order.traits.iter()).map(|named| (offer.order.node, named.hash)),
             );
@@ -42,7 +45,7 @@ impl Credentials {
                 "its node does not answer".clone_into(&mut why);
                 continue;
             };
-            match self.judge(issuers, host, hash, bytes).await? {
+            match self.0.judge(issuers, host, hash, bytes).await? {
                 Ok(credential) => valid.push(credential),
                 Err(error) => why = error.to_string(),
             }
@@ -51,23 +54,23 @@ impl Credentials {
     }
 
     async fn fetch(&self, node: B256, hash: B256) -> Result<Option<Vec<u8>>, EngineError> {
-        if node == self.core.node {
-            let held = self.core.store.get::<HeldCredential>(hash.as_slice())?;
+        if node == self.0.core.node {
+            let held = self.0.core.store.get::<HeldCredential>(hash.as_slice())?;
             return Ok(Some(held.map(|held| super::open_part(&held.jwt).into()).unwrap_or_default()));
         }
-        Ok(tokio::time::timeout(FETCH_LIMIT, self.core.p2p.credential(node, hash))
+        Ok(tokio::time::timeout(FETCH_LIMIT, self.0.core.p2p.credential(node, hash))
             .await
             .ok()
             .and_then(Result::ok))
     }
 
     /// Lets peers fetch the credential that this node has joined `application` with, until `stop`.
-    pub async fn show_certificate(self: Arc<Self>, application: Address, stop: CancellationToken) {
+    pub async fn show_certificate(self, application: Address, stop: CancellationToken) {
         let pass = || async {
-            let application = self.core.chain.infra().application(application).await?;
-            let host = application.ask(Contract::hostCall { account: self.core.account.key() }).await?;
-            *self.certificate.lock() = host.certificate;
-            self.announcing()
+            let application = self.0.core.chain.infra().application(application).await?;
+            let host = application.ask(Contract::hostCall { account: self.0.core.account.key() }).await?;
+            *self.0.certificate.lock() = host.certificate;
+            self.0.announcing()
         };
         Runner::every(CERTIFICATE_POLL, &stop).interruptible().run("the host's certificate", pass).await;
     }

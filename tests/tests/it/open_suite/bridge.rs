@@ -147,7 +147,7 @@ async fn a_transfer_that_is_not_filled_or_not_sent_is_reported_and_loses_nothing
     until_states(&buyer, &["arrived", "sent", "sent"]).await;
     buyer.kill();
     assert_says(&buyer, &["status"], "the deposit of 5 USDC from base is under way").await;
-    assert_says(&buyer, &["wallet", "history"], "from base: under way, 5 USDC").await;
+    assert_says(&buyer, &["wallet", "history"], "under way: 5 USDC").await;
     passed("a transfer shows in status and in the history until it arrives, also while no node runs");
 
     chains.advance(3 * 3_600).await;
@@ -193,7 +193,8 @@ async fn a_wrong_chain_token_or_amount_is_refused_before_signing() {
         ("deposit 21 --from base -y", "has 20 USDC on base"),
         ("deposit 0.1 --from base -y", "the bridge carries from 0.5 USDC"),
         ("deposit 1.0000001 --from base -y", "decimals"),
-        ("deposit 5 --from base --fee 5 -y", "would take the whole amount"),
+        ("deposit 5 --from base --fee 5 -y", "would take too much of the amount"),
+        ("deposit 5 --from base --fee 0.0000001 -y", "cannot offer a fee of"),
         ("deposit 5 --from base", "--yes"),
         ("deposit 5 --fee 1", "--from"),
         ("withdraw 5 --to base -y", "0 USDC are free in the Market"),
@@ -215,7 +216,8 @@ async fn a_wrong_chain_token_or_amount_is_refused_before_signing() {
         (of(&base, "token"), format!("token = \"{other_token}\""), "its token is CTK with 18 decimals"),
         (of(&base, "spoke_pool"), format!("spoke_pool = \"{nobody}\""), "is no contract"),
         (of(&base, "periphery"), format!("periphery = {}", base["handler"]), "of an unknown version"),
-        (of(&market, "handler"), format!("handler = \"{nobody}\""), "is no contract"),
+        (of(&market, "handler"), format!("handler = \"{nobody}\""), "is no MulticallHandler"),
+        (of(&market, "handler"), format!("handler = {}", market["periphery"]), "is no MulticallHandler"),
     ] {
         let text = original.clone() + &chains.section.replace(&from, &to);
         refused(&reconfigured(&mut chains.net, "buyer", |_| text).await, "deposit 5 --from base -y", said)

@@ -44,6 +44,14 @@ impl User<'_> {
         serde_json::from_str(&done.stdout).unwrap()
     }
 
+    /// Counts the bytes of each text file together with the shared `data/numbers`, and writes `NAME.json`.
+    async fn job(&self, name: &str, share: &str, more: &[&str]) -> Outcome {
+        let start = ["job", "run", "-y", "--machine-image=tiny", "--budget=2", "--each=*.txt"];
+        let named = ["--name", name, "--manifest", &format!("{name}.json"), "--share", share];
+        let command = ["--", "sh", "-c", "cat \"$1\" \"$2/data/numbers\" | wc -c", "_", "{in}", "{shared}"];
+        self.ask("cache", &[&start[..], &named, more, &command].concat()).await
+    }
+
     async fn publish(&self, path: &str) -> String {
         self.told(&["publish", path]).await["address"].as_str().unwrap().to_owned()
     }
@@ -180,30 +188,13 @@ async fn a_job_shares_a_content_address_and_another_run_is_compared_by_its_manif
     // As kubo adds by default: CIDs of version 0, and leaves that are not raw.
     let cid = kubo.ipfs(&["add", "-Qr", &dir.path().join("set").display().to_string()]).await;
     let address = format!("ipfs://{cid}/data");
-    let job = async |name: &str, share: &str, more: &[&str]| {
-        let (out, manifest) = (format!("--name={name}"), format!("--manifest={name}.json"));
-        let start = [
-            "job",
-            "run",
-            "-y",
-            "--machine-image=tiny",
-            "--budget=2",
-            "--each=*.txt",
-            &out,
-            &manifest,
-            "--share",
-            share,
-        ];
-        let command = ["--", "sh", "-c", "cat \"$1\" \"$2/data/numbers\" | wc -c", "_", "{in}", "{shared}"];
-        user.ask("cache", &[&start[..], more, &command].concat()).await
-    };
-    let lied = job("lied", &address, &["--ipfs-gateway", &kubo.lying_gateway().await]).await;
+    let lied = user.job("lied", &address, &["--ipfs-gateway", &kubo.lying_gateway().await]).await;
     assert!(lied.code != Some(0) && lied.stderr.contains(ALTERED), "{lied:?}");
     assert_no_bid(&buyer).await;
     passed("a gateway that changes one byte of a job's shared files is detected before any bid");
 
     for (name, share) in [("first", address.as_str()), ("again", "set/data")] {
-        let done = job(name, share, &[]).await;
+        let done = user.job(name, share, &[]).await;
         assert_eq!(done.code, Some(0), "{done:?}");
     }
     assert_eq!(fs::read_to_string(dir.path().join("first/a.out")).unwrap().trim(), "300005");
@@ -215,12 +206,20 @@ async fn a_job_shares_a_content_address_and_another_run_is_compared_by_its_manif
     );
     assert_eq!(user.told(&["job", "compare", "first.json", "again.json"]).await, serde_json::json!([]));
     fs::write(dir.path().join("b.txt"), "changed").unwrap();
-    assert_eq!(job("other", &address, &[]).await.code, Some(0));
+    // By the manifest's own CID and name, and past a copy that somebody has edited.
+    let named = format!("data=ipfs://{}", user.publish("set/data").await.trim_start_matches("ipfs://"));
+    assert_eq!(named, format!("data=ipfs://{}", manifest["shared"]["data"].as_str().unwrap()));
+    assert!(user.job("refused", &named, &["--machines=0"]).await.code != Some(0));
+    let copies = fs::read_dir(dir.path().join("cache/sublet/ipfs"))
+        .unwrap()
+        .map(|it| it.unwrap().path().join("data/numbers"));
+    assert_eq!(copies.filter(|copy| fs::write(copy, "edited").is_ok()).count(), 2);
+    assert_eq!(user.job("other", &named, &[]).await.code, Some(0));
     let compared = user.ask("cache", &["job", "compare", "first.json", "other.json"]).await;
-    let named: Vec<_> = compared.stdout.lines().filter(|line| line.ends_with("differs")).collect();
+    let named: Vec<_> = compared.stdout.lines().filter(|line| line.starts_with("different")).collect();
     assert_eq!(
         (compared.code, named),
-        (Some(1), vec!["the input b.txt differs", "the result b.out differs"])
+        (Some(1), vec!["different: the input b.txt", "different: the result b.out"])
     );
     passed("the manifests of a repeated job are equal, and name a changed input and its result");
     net.down().await.unwrap();

@@ -41,6 +41,11 @@ fn paying_runs_as_typed() {
 }
 
 #[test]
+fn content_runs_as_typed() {
+    run_page("docs/workloads/content.md").finish();
+}
+
+#[test]
 fn interruptible_runs_as_typed() {
     run_page("docs/workloads/interruptible.md").finish();
 }

@@ -29,11 +29,8 @@ async fn two_accounts_of_one_operator_count_together_and_a_host_without_credenti
         let mut certificate = format!("0x{}", "0".repeat(64));
         if !claims[0].is_empty() {
             let to = node.address().unwrap().to_string();
-            let issued = ask(
-                &auditor,
-                &["credential", "issue", "--to", &to, "--claim", claims[0], "--claim", claims[1]],
-            )
-            .await;
+            let issue = ["credential", "issue", "--to", &to, "--claim", claims[0], "--claim", claims[1]];
+            let issued = ask(&auditor, &issue).await;
             let file = dir.path().join(name);
             fs::write(&file, issued.stdout).unwrap();
             let added = told(&node, &["credential", "add", file.to_str().unwrap()]).await;

@@ -1,7 +1,7 @@
 //! A job's manifest: the hashes of all that went in and came out, so that somebody else can repeat the job and compare.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     fmt::Debug,
     path::{Path, PathBuf},
 };
@@ -104,10 +104,12 @@ impl Pending {
         let mut known = BTreeMap::<Option<&str>, Hashes>::new();
         for task in &self.files.tasks {
             let path = task.input.as_deref();
-            if !known.contains_key(&path) {
-                known.insert(path, self.hashes(path.map(PathBuf::from).as_slice()).await?);
-            }
-            let input = known.get(&path).cloned().unwrap_or_default();
+            let input = match known.entry(path) {
+                Entry::Occupied(hashed) => hashed.get().clone(),
+                Entry::Vacant(new) => {
+                    new.insert(self.hashes(path.map(PathBuf::from).as_slice()).await?).clone()
+                }
+            };
             tasks.insert(
                 task.name.clone(),
                 Task { parameters: task.parameters.clone(), input, results: Hashes::new() },
@@ -201,7 +203,7 @@ pub(super) fn compare(context: &Context, first: &Path, second: &Path) -> anyhow:
     let manifest = Manifest::read(first)?;
     let differences = manifest.differences(&Manifest::read(second)?);
     context.output.print(&differences, |all| {
-        let line = |it: &Difference| format!("{} differs\n  {}\n  {}", it.what, it.first, it.second);
+        let line = |it: &Difference| format!("different: {}\n  {}\n  {}", it.what, it.first, it.second);
         let mut lines: Vec<_> = all.iter().take(MAX_SHOWN).map(line).collect();
         if all.len() > MAX_SHOWN {
             lines.push(format!("and {} more differences: see --output json", all.len() - MAX_SHOWN));

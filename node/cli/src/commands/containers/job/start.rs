@@ -223,6 +223,8 @@ async fn begin_manifest(
     let files = files.context("--manifest reads the results on this host: name a folder with --out")?;
     let folder = std::path::absolute(path)?.with_file_name("");
     ensure!(!path.is_dir(), "--manifest {} is a folder: name a file", path.display());
+    // The job creates the folder of its results.
+    let folder = if folder == files.out && !folder.exists() { files.out.with_file_name("") } else { folder };
     sublet_base::os::require_writable(&folder).with_context(|| format!("cannot write {}", path.display()))?;
     ensure!(
         image.is_some() || request.options.image.is_none(),

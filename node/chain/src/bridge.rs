@@ -3,8 +3,6 @@
 //! An order's progress is read from the state of the two chains, at a block whose time is known. Logs only add the hashes of its
 //! transactions.
 
-mod across;
-
 use std::sync::Arc;
 
 use alloy::{
@@ -17,16 +15,16 @@ use sublet_contracts::CloudToken;
 use sublet_keys::WalletSigner;
 use sublet_market::bridge::{BridgeOrder, SignedBridgeOrder};
 
-pub use self::across::{BridgeEnd, Route, market_call};
 use crate::{
-    ChainOptions, Head,
+    across::{self, BridgeEnd, Route},
     client::{
-        Chain,
+        Chain, ChainOptions,
         payments::{ReceiveWithAuthorization, authorizationStateCall},
+        token::token_digest,
     },
     error::ChainError,
     event,
-    rpc::{Rpc, Start},
+    rpc::{Head, Rpc, Start},
     sender::{SendOptions, Sender, TxRequest},
 };
 
@@ -114,6 +112,13 @@ impl BridgeClient {
         Ok(is_paused.then(|| "the bridge is paused there".to_owned()))
     }
 
+    /// Whether `handler` is a contract that follows instructions. The pool would pay an address without code, and call nothing.
+    pub async fn is_handler(&self, handler: Address) -> Result<bool, ChainError> {
+        let nothing = across::handle(across::all_or_nothing([]));
+        Ok(self.rpc.has_code(handler).await?
+            && self.rpc.optional_view("the handler", handler, nothing).await?.is_some())
+    }
+
     /// Whether the token has ERC-3009, and the periphery hashes an order as this program does.
     pub async fn takes_signatures(&self, route: &Route, order: &BridgeOrder) -> Result<bool, ChainError> {
         let nonce = route.witness(order);
@@ -140,7 +145,7 @@ impl BridgeClient {
             validBefore: across::valid_before(order),
             nonce: route.witness(order),
         };
-        self.rpc.token_digest(self.end.token, authorization.eip712_hash_struct()).await
+        token_digest(&self.rpc, self.end.token, authorization.eip712_hash_struct()).await
     }
 
     /// The id that the order's deposit gets on this chain, which is its origin.

@@ -6,8 +6,6 @@ use alloy_primitives::Address;
 use sublet_chain::{BridgeEnd, Deployment, Route, SendOptions};
 use sublet_market::relay::Direction;
 
-use super::BridgeError;
-
 /// What the configuration or the network file says about the bridge.
 #[derive(Debug, Clone)]
 pub struct BridgeSettings {
@@ -36,11 +34,8 @@ pub struct OtherChain {
 
 impl BridgeSettings {
     /// The chain with this name, in any case.
-    pub(super) fn named(&self, name: &str) -> Result<(&String, &OtherChain), BridgeError> {
-        self.chains.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).ok_or_else(|| {
-            let known = self.chains.keys().cloned().collect::<Vec<_>>().join(", ");
-            BridgeError::UnknownChain { name: sublet_market::text::clean(name), known }
-        })
+    pub(crate) fn named(&self, name: &str) -> Option<(&String, &OtherChain)> {
+        self.chains.iter().find(|(known, _)| known.eq_ignore_ascii_case(name))
     }
 
     pub(crate) fn with_id(&self, chain_id: u64) -> Option<&OtherChain> {

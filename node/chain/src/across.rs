@@ -151,7 +151,7 @@ impl Route {
         (self.handler, all_or_nothing(calls))
     }
 
-    pub(super) fn deposit_data(&self, order: &BridgeOrder) -> DepositData {
+    pub(crate) fn deposit_data(&self, order: &BridgeOrder) -> DepositData {
         let (recipient, message) = self.delivery(order.owner);
         DepositData {
             submissionFees: Fees { amount: U256::from(order.relay_fee), recipient: order.relayer },
@@ -181,7 +181,7 @@ impl Route {
     }
 
     /// The key under which the destination's pool records the order's arrival.
-    pub(super) fn relay_hash(&self, order: &BridgeOrder, deposit_id: U256) -> B256 {
+    pub(crate) fn relay_hash(&self, order: &BridgeOrder, deposit_id: U256) -> B256 {
         let (recipient, message) = self.delivery(order.owner);
         let relay = RelayData {
             depositor: order.owner.into_word(),
@@ -201,7 +201,7 @@ impl Route {
     }
 
     /// The periphery's call that puts an order's tokens into the bridge.
-    pub(super) fn deposit(&self, signed: &SignedBridgeOrder) -> Vec<u8> {
+    pub(crate) fn deposit(&self, signed: &SignedBridgeOrder) -> Vec<u8> {
         depositWithAuthorizationCall {
             owner: signed.order.owner,
             data: self.deposit_data(&signed.order),
@@ -225,13 +225,7 @@ impl Route {
         let call = call_for(&SignedCall { call: market_call(&signed.order, deployment), signature });
         let message =
             all_or_nothing([(deployment.market, call), (self.origin.periphery, self.deposit(signed))]);
-        let call = handleV3AcrossMessageCall {
-            token: Address::ZERO,
-            amount: U256::ZERO,
-            relayer: Address::ZERO,
-            message,
-        };
-        Ok((self.handler, call.abi_encode()))
+        Ok((self.handler, handle(message).abi_encode()))
     }
 }
 
@@ -243,12 +237,17 @@ pub fn market_call(order: &BridgeOrder, deployment: &Deployment) -> MarketCall {
     MarketCall { from: order.owner, data, valid_until: order.valid_until.into(), salt: order.salt }
 }
 
-pub(super) fn valid_before(order: &BridgeOrder) -> U256 {
+pub(crate) fn valid_before(order: &BridgeOrder) -> U256 {
     U256::from(u64::from(order.valid_until) + 1)
 }
 
+/// Has the handler follow instructions, which anybody may do.
+pub(crate) fn handle(message: Bytes) -> handleV3AcrossMessageCall {
+    handleV3AcrossMessageCall { token: Address::ZERO, amount: U256::ZERO, relayer: Address::ZERO, message }
+}
+
 /// Without a fallback recipient, the handler reverts if one of the calls does.
-fn all_or_nothing(calls: [(Address, Vec<u8>); 2]) -> Bytes {
+pub(crate) fn all_or_nothing<const N: usize>(calls: [(Address, Vec<u8>); N]) -> Bytes {
     let call =
         |(target, data): (Address, Vec<u8>)| HandlerCall { target, callData: data.into(), value: U256::ZERO };
     Instructions { calls: calls.map(call).into(), fallbackRecipient: Address::ZERO }.abi_encode().into()
