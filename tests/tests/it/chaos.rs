@@ -156,10 +156,10 @@ mod waiting {
             collect(&root().join(folder), &mut places);
         }
         assert!(places.len() >= 15, "only {places:?}");
-        // An older store, a deployment, a worker, a volume, anchored records and a relayed transfer are no matters of a trade:
-        // their own tests end the node there.
+        // An older store, a deployment, a worker, a volume, anchored records, and relayed or bridged transfers are no matters of a
+        // trade: their own tests end the node there.
         places.retain(|place| {
-            !["store.migrate.", "deploy.", "anchor.", "infra.", "volume.", "relay."]
+            !["store.migrate.", "deploy.", "anchor.", "infra.", "volume.", "relay.", "bridge."]
                 .iter()
                 .any(|own| place.starts_with(own))
         });
