@@ -106,7 +106,7 @@ console: ## Build the web console, which the binary embeds
 	@scripts/console-build
 
 .PHONY: console-site
-console-site: ## Build the console without a node, a static site, into build/console-site
+console-site: ## Build the console that needs no node
 	@scripts/console-build --site && ls build/console-site/*
 
 .PHONY: console-check
