@@ -43,7 +43,7 @@ mod cluster_suite {
     }
 }
 
-mod long_suite {
+mod examples_suite {
     use super::*;
 
     #[test]

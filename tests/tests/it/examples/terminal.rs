@@ -9,8 +9,8 @@ use std::{
 use anyhow::{bail, ensure};
 use portable_pty::{CommandBuilder, PtySize, native_pty_system};
 
-/// For what hangs. The longest command builds a Debian image.
-const LIMIT: Duration = Duration::from_secs(540);
+/// For what hangs. The longest commands build a Debian image, or send a container's image to an emulated machine.
+const LIMIT: Duration = Duration::from_secs(900);
 const CTRL_C: &str = "\x03";
 /// What any command may ask, and the answer.
 const QUESTIONS: [(&str, &str); 2] =
