@@ -37,6 +37,7 @@ mod program;
 mod reference;
 mod remote;
 mod signals;
+mod synonyms;
 mod table;
 mod target;
 mod terminal;

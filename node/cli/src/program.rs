@@ -24,7 +24,7 @@ use crate::{
         keep_machine, machines, market, network, node, notify, provide, up,
     },
     output::Output,
-    placement,
+    placement, synonyms,
 };
 
 /// Rent machines on a peer-to-peer market, or sell your spare capacity.
@@ -260,7 +260,7 @@ fn is_run(arguments: &[OsString]) -> bool {
 
 /// All commands, with examples in their help.
 pub(crate) fn definition() -> clap::Command {
-    examples::add(legacy::add(Cli::command()))
+    examples::add(synonyms::add(legacy::add(Cli::command())))
 }
 
 impl Cli {

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-use crate::{devnet::market::default_images, help::GROUPS, program::definition};
+use crate::{devnet::market::default_images, help::GROUPS, program::definition, synonyms};
 
 const HEAD: &str = "# Commands
 
@@ -45,6 +45,9 @@ fn row(argument: &Arg) -> String {
             let shown = if is_cache { "~/.cache/sublet/images".into() } else { default.to_string_lossy() };
             write!(meaning, "<br>Default: `{shown}`").unwrap();
         }
+    }
+    for alias in argument.get_visible_aliases().unwrap_or_default() {
+        write!(meaning, "<br>Alias: `--{alias}`").unwrap();
     }
     if let Some(variable) = argument.get_env() {
         write!(meaning, "<br>Environment: `{}`", variable.display()).unwrap();
@@ -86,6 +89,20 @@ fn describe(page: &mut String, top: &Command, command: &Command, path: &str) {
     }
 }
 
+fn synonyms() -> String {
+    let mut text = String::from(
+        "\n## Words that mean the same\n\nA command that takes one word of a row takes the others too.\n\n\
+         | usual word | also |\n| --- | --- |\n",
+    );
+    for (prefix, rows) in [("", synonyms::VERBS.as_slice()), ("--", &synonyms::FLAGS)] {
+        for row in rows {
+            let words: Vec<_> = row.iter().map(|word| format!("`{prefix}{word}`")).collect();
+            writeln!(text, "| {} | {} |", words[0], words[1..].join(", ")).unwrap();
+        }
+    }
+    text + "\nThere are two exceptions: `network update` has no other name, and `--net` of `sublet run` is Docker's `--network`.\n"
+}
+
 fn is_of(command: &Command, argument: &Arg) -> bool {
     command.get_arguments().any(|own| own.get_id() == argument.get_id())
 }
@@ -94,7 +111,7 @@ fn is_of(command: &Command, argument: &Arg) -> bool {
 fn the_reference_of_commands_is_current() {
     let mut top = definition();
     top.build();
-    let mut page = format!("{HEAD}\n## Global options\n{}", table(top.get_arguments()));
+    let mut page = format!("{HEAD}\n## Global options\n{}{}", table(top.get_arguments()), synonyms());
     for group in &GROUPS {
         writeln!(page, "\n## {}", group.title).unwrap();
         for (name, _) in group.entries() {

@@ -302,7 +302,7 @@ pub(crate) fn node(text: &str) -> anyhow::Result<B256> {
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct UnitArgs {
     /// Virtual CPUs of one unit.
-    #[arg(long, alias = "cpus", default_value = "1", value_parser = vcpus, value_name = "N", help_heading = "Machine")]
+    #[arg(long, default_value = "1", value_parser = vcpus, value_name = "N", help_heading = "Machine")]
     vcpus: u32,
     /// Memory of one unit, for example "512MiB" or "2GiB".
     #[arg(long, default_value = "512MiB", value_parser = memory)]

@@ -29,7 +29,6 @@ pub(crate) enum Bid {
     /// Post a bid: ask the market for a machine.
     Post(Box<Post>),
     /// List this node's bids.
-    #[command(visible_alias = "ls")]
     List {
         /// Only those that still look for a machine.
         #[arg(long)]

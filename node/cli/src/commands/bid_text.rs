@@ -30,10 +30,9 @@ pub(crate) fn cancelled(id: B256, done: &CancelledBid) -> String {
 
 /// What to do with a machine that runs. A name is easier to type than an id.
 pub(crate) fn running(context: &Context, bid: &FullBid, name: Option<&str>) -> String {
-    let id = bid.id;
-    let called = ids::called(id, name);
+    let called = ids::called(bid.id, name);
     format!(
-        "the machine of lease {id} runs at {}\nlog in:  {}\nend it:  {}",
+        "the machine {called} runs at {}\nlog in:  {}\nend it:  {}",
         bid.rate.map(|rate| price_paid(rate, bid.is_reserved())).unwrap_or_default(),
         context.command(&format!("ssh {called}")),
         context.command(&format!("close {called}")),

@@ -78,7 +78,6 @@ pub(crate) enum CredentialCommand {
         file: PathBuf,
     },
     /// List the credentials issued by this node or held by its account.
-    #[command(visible_alias = "ls")]
     List,
     /// Show a credential's claims.
     Show {

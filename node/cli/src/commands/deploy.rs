@@ -320,13 +320,13 @@ fn planned(plan: &FullPlan) -> String {
 
 fn listed(all: &[FullDeployment]) -> String {
     Table::of(all)
-        .column("deployment", |one| &one.name)
+        .column("name", |one| &one.name)
         .column("state", |one| lower_case(one.state))
         .column("machines", |one| {
             let up = machines(one).filter(|machine| machine.state == DeployedMachineState::Up).count();
             format!("{up}/{}", one.groups.iter().map(|group| group.wanted).sum::<u32>())
         })
-        .column("spent and promised", |one| one.spent.about())
+        .column("cost with prepayments", |one| one.spent.about())
         .or("no deployments: describe one in a file and run `sublet deploy apply FILE`")
 }
 

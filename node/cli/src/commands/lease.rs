@@ -34,7 +34,6 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum Lease {
     /// List this node's leases, newest first.
-    #[command(visible_alias = "ls")]
     List(Which),
     /// Show a lease: its machine, addresses, cost and events.
     Show {

@@ -265,6 +265,8 @@ async fn serve(client: ApiClient, machine: Way, port: u16, listener: TcpListener
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
+        // Otherwise a short answer waits for the client's delayed acknowledgement.
+        let _ = visitor.set_nodelay(true);
         let (client, machine) = (client.clone(), machine.clone());
         visits.spawn(async move { visit(&client, &machine, port, visitor).await });
         while visits.try_join_next().is_some() {}

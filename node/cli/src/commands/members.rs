@@ -57,7 +57,6 @@ pub(crate) enum MemberCommand {
     /// Remove a member or withdraw an invitation, on the market's host.
     ///
     /// The other nodes drop a removed member's at once. Its running leases are paid until they end or are closed.
-    #[command(alias = "rm")]
     Remove {
         /// The member's name.
         name: String,

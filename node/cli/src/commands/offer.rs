@@ -29,7 +29,6 @@ pub(crate) enum Offer {
     /// unit is the smallest machine.
     Post(Box<Post>),
     /// List the live offers in this node's order book.
-    #[command(visible_alias = "ls")]
     List(Which),
     /// Change an offer's price, hours or number of units.
     Change(Box<Change>),

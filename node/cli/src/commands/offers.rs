@@ -71,7 +71,7 @@ pub(crate) struct Which {
     #[command(flatten)]
     gpu: super::gpu::GpuArgs,
     /// Maximum price, for example 9/h or 0.05USD/h.
-    #[arg(long, alias = "max-rate", value_parser = price_limit::parse, value_name = "PRICE")]
+    #[arg(long, value_parser = price_limit::parse, value_name = "PRICE")]
     max_price: Option<Price>,
     /// Minimum reputation points of the provider.
     #[arg(long, default_value_t = 0, value_name = "POINTS")]

@@ -89,7 +89,6 @@ pub(crate) enum Snapshots {
         name_flag: Option<String>,
     },
     /// List a machine's snapshots, the oldest first.
-    #[command(visible_alias = "ls")]
     List(LeaseArg),
     /// Restore a snapshot. Everything written since is lost, and the machine reboots.
     Restore {
@@ -129,7 +128,6 @@ pub(crate) enum Snapshots {
         yes: bool,
     },
     /// Delete a snapshot.
-    #[command(visible_alias = "rm")]
     Delete {
         /// Machine name, lease id or id prefix.
         lease: Id,
@@ -184,7 +182,7 @@ impl Snapshots {
 }
 
 fn list(lease: &str, all: &[Snapshot]) -> String {
-    let table = Table::of(all).column("name", |one| &one.name).column("taken", |one| time(one.taken_at));
+    let table = Table::of(all).column("name", |one| &one.name).column("created", |one| time(one.taken_at));
     table.or(format!("no snapshots yet: take one with `sublet snapshot create {lease}`"))
 }
 

@@ -243,21 +243,22 @@ impl Rent {
         notice: u32,
         funds: &Funds,
     ) -> String {
-        let gas =
-            "\n  transactions cost gas besides, in the chain's native currency, where this wallet sends them";
+        let gas = "\n  the transactions that this wallet sends also cost gas";
         let gas = if context.is_private() { "" } else { gas };
         let promise = promise_of(&quote.traits);
         let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
         let length = format_duration(u64::from(self.duration));
+        let limit = (quote.terms.max_rate != quote.cheapest)
+            .then(|| format!(", at most {}", cost(quote.terms.max_rate, self.duration)));
         format!(
-            "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
+            "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}{}, paid in advance; what is not used comes back\n  ending it sooner \
              costs the time until then and {} of notice, {}{gas}{}",
             describe(&request.unit),
             request.image,
             promise.unwrap_or_default(),
             quote::prices(quote),
             cost(quote.cheapest, self.duration),
-            cost(quote.terms.max_rate, self.duration),
+            limit.unwrap_or_default(),
             format_duration(u64::from(notice)),
             cost(quote.cheapest, notice),
             funds.describe(),

@@ -71,7 +71,7 @@ fn list(tokens: &[FullToken]) -> String {
     Table::of(tokens)
         .column("name", |token| &token.name)
         .column("scope", |token| token.scope.as_str())
-        .column("made", |token| time(token.created_at))
+        .column("created", |token| time(token.created_at))
         .column("ends", |token| time(token.expires_at))
         .column("budget", |token| or_empty(token.extras.budget))
         .or("no tokens other than the home's own: make one with `sublet token create --scope read`")

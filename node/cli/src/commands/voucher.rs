@@ -32,7 +32,6 @@ pub(crate) enum Voucher {
     /// on leases, and what is left returns to the wallet. The code is shown once.
     Create(Create),
     /// List the vouchers that this account has paid for.
-    #[command(alias = "ls")]
     List,
     /// Show the voucher that this home spends, or one that it has paid for.
     Show {

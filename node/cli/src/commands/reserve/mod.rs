@@ -38,7 +38,6 @@ pub(crate) struct Reserve {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// List the reservations that this account holds.
-    #[command(alias = "ls")]
     List,
     /// List the reservations that providers and holders sell.
     Offers,

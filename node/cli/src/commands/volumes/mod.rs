@@ -34,7 +34,6 @@ pub(crate) enum Volumes {
         key_file: Option<PathBuf>,
     },
     /// List volumes and the age of their latest backups.
-    #[command(visible_alias = "ls")]
     List,
     /// Show a volume and its backups.
     Show(Named),
@@ -62,7 +61,6 @@ pub(crate) enum Volumes {
         yes: bool,
     },
     /// Delete a volume and all its backups.
-    #[command(visible_alias = "rm")]
     Delete {
         #[command(flatten)]
         volume: Named,

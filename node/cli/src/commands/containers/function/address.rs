@@ -61,7 +61,8 @@ impl GatewayArgs {
                 let Some(best) = fitting.max_by_key(|offer| offer.points) else {
                     let traits = traits.join(" and ");
                     refuse!(
-                        "no offer has {traits}, so no gateway can serve it: name one by its peer id with --via"
+                        "no offer has {traits}, so no gateway can serve it: a provider becomes one with `sublet provide --gateway DOMAIN`, \
+                         and --via names one that has no offer by its peer id"
                     );
                 };
                 best.node

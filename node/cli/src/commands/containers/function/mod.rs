@@ -31,7 +31,6 @@ pub(crate) enum Function {
         limits: Box<limits::LimitArgs>,
     },
     /// List the functions.
-    #[command(visible_alias = "ls")]
     List,
     /// Show a function's address, machines, requests and cost.
     Show {

@@ -69,7 +69,8 @@ pub(super) fn listed(all: &[FunctionInfo]) -> String {
         .column("state", |it| lower_case(it.state))
         .column("ready", |it| format!("{}/{}", it.ready, it.machines))
         .column("invocations", |it| it.invocations.count)
-        .column("address", |it| it.address.urls.join(" "))
+        .column("cost", |it| it.spent.about())
+        .column("addresses", |it| it.address.urls.join(" "))
         .or("no functions: deploy one with `sublet function deploy IMAGE --port 8080`")
         + &problems(all)
 }

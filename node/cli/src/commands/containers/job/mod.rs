@@ -30,7 +30,6 @@ pub(crate) enum Job {
     /// Run a command for each file, number or line, on a pool of rented machines.
     Run(Box<start::Start>),
     /// List the jobs.
-    #[command(visible_alias = "ls")]
     List,
     /// Show a job, and its first failed tasks.
     Show {

@@ -33,8 +33,8 @@ pub(super) fn listed(all: &[JobInfo]) -> String {
         .column("name", |job| &job.name)
         .column("state", |job| lower_case(job.state))
         .column("tasks", counts)
-        .column("spent", |job| job.spent.about())
-        .column("started", |job| values::time(job.created_at))
+        .column("cost", |job| job.spent.about())
+        .column("created", |job| values::time(job.created_at))
         .or("no jobs: start one with `sublet job run`")
 }
 

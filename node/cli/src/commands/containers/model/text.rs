@@ -12,6 +12,7 @@ pub(super) fn listed(all: &[FunctionInfo]) -> String {
         .column("state", |it| lower_case(it.state))
         .column("ready", |it| format!("{}/{}", it.ready, it.machines))
         .column("invocations", |it| it.invocations.count)
+        .column("cost", |it| it.spent.about())
         .column("source", |it| it.model.as_ref().map(|model| model.source.as_str()).unwrap_or_default())
         .or("no models: serve one with `sublet model serve hf.co/OWNER/REPO:Q4_K_M`")
         + &problems(all)
