@@ -34,6 +34,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
                 "sublet provide --capacity-vcpus 4 --vcpu-price 0.5/h",
                 "again, with another capacity and price",
             ),
+            ("sublet provide --gateway apps.example.org", "also give buyers web addresses"),
             ("sublet provide --service", "also after a reboot"),
         ],
     ),

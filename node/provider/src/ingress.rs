@@ -55,7 +55,7 @@ pub struct IngressSettings {
     pub most_of_machine: usize,
     /// How a name of the operator's domain becomes an address: `https://*.example.org`, with `*` for the name.
     pub names: Option<String>,
-    /// What offers say of it besides `ingress=tcp`.
+    /// The traits by which offers state it.
     pub traits: Vec<String>,
 }
 
@@ -223,6 +223,8 @@ impl Ingress {
             // Who finds no place is closed at once.
             if from_there < MAX_FROM_ONE && visits.len() < MAX_TO_PORT {
                 sources.insert(source, from_there + 1);
+                // Otherwise a short answer waits for the client's delayed acknowledgement.
+                let _ = client.set_nodelay(true);
                 let ingress = Arc::clone(&self);
                 visits.spawn(async move {
                     ingress.admit(lease, port, client).await;

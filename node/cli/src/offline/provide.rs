@@ -10,6 +10,7 @@ mod card;
 mod cloud;
 mod draft;
 mod funds;
+mod gateway;
 mod incus;
 mod qemu;
 
@@ -18,7 +19,7 @@ use serde_json::json;
 use sublet_api::{client::ApiClient, pricing::FullOffer, types::Amount};
 use sublet_base::process;
 use sublet_daemon::{
-    config::{Config, ProviderConfig},
+    config::{Config, IngressConfig, ProviderConfig},
     identity,
 };
 use sublet_keys::passphrase::Passphrase;
@@ -56,6 +57,12 @@ pub(crate) struct Provide {
     qemu: QemuArgs,
     #[command(flatten)]
     card: CardArgs,
+    /// Give buyers' containers, functions and models HTTP addresses below this domain; the port is 8080 by default.
+    ///
+    /// `*.DOMAIN` must resolve to this host. A domain such as lab.localhost serves only this computer. It is written to
+    /// `[provider.ingress]` of node.toml, where you can add TLS.
+    #[arg(long, value_parser = gateway::parse, value_name = "DOMAIN[:PORT]", help_heading = "Provider")]
+    gateway: Option<gateway::Gateway>,
     /// Free balance to have in the Market; by default enough for the bonds of a full host.
     #[arg(long, value_parser = crate::values::amount, value_name = "AMOUNT", help_heading = "Price and funds")]
     deposit: Option<u128>,
@@ -253,6 +260,9 @@ impl Provide {
                 check(context, draft).await.map_err(|error| cloud::with_policy(context, draft, error))?;
             }
         }
+        if let Some(gateway) = &self.gateway {
+            gateway.prepare(draft)?;
+        }
         doctor::note_faults(&doctor::of_host(context, &draft.config()?));
         Ok(())
     }
@@ -294,12 +304,17 @@ impl Provide {
         let qemu = provider.hypervisor.as_ref();
         let capacity = qemu.map(|qemu| qemu.capacity).or(provider.incus.as_ref().map(|incus| incus.capacity));
         let capacity = capacity.filter(|_| restarts);
-        let card = self.card.plan(&client, capacity, self.qemu.traits()).await?;
+        let of_ingress = provider.ingress.iter().flat_map(IngressConfig::traits);
+        let of_host = self.qemu.traits().into_iter().chain(of_ingress).collect();
+        let card = self.card.plan(&client, capacity, of_host).await?;
         let images = match &provider.incus {
             Some(incus) => incus.images.keys().cloned().collect(),
             None => qemu.map(|qemu| qemu::names(&qemu.images_dir)).unwrap_or_default(),
         };
-        Ok(Plan { text: card.describe(&images).to_string(), bonds: card.bonds(), card: Some(card) })
+        let http = provider.ingress.as_ref().and_then(|ingress| ingress.http.as_ref());
+        let served = http.map(|http| format!("serves buyers' addresses as {}", http.names()));
+        let text = card.describe(&images).rows("gateway", served).to_string();
+        Ok(Plan { text, bonds: card.bonds(), card: Some(card) })
     }
 
     fn confirm(

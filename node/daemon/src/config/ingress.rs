@@ -163,6 +163,12 @@ impl IngressConfig {
         Ok(())
     }
 
+    /// The traits by which offers state it.
+    pub fn traits(&self) -> impl Iterator<Item = String> {
+        let of_http = self.http.iter().flat_map(HttpIngressConfig::traits);
+        std::iter::once("ingress=tcp").chain(of_http).map(str::to_owned)
+    }
+
     /// The same as the engine takes it.
     pub(super) fn settings(&self) -> Option<IngressSettings> {
         Some(IngressSettings {
@@ -171,7 +177,7 @@ impl IngressConfig {
             ports: range(&self.ports)?,
             most_of_machine: self.per_machine,
             names: self.http.as_ref().map(HttpIngressConfig::names),
-            traits: self.http.iter().flat_map(HttpIngressConfig::traits).map(str::to_owned).collect(),
+            traits: self.traits().collect(),
         })
     }
 
@@ -207,7 +213,8 @@ impl HttpIngressConfig {
     }
 
     /// How a name becomes an address.
-    fn names(&self) -> String {
+    #[must_use]
+    pub fn names(&self) -> String {
         route::url(self.has_tls(), &format!("*.{}", self.domain), self.listen.port())
     }
 }

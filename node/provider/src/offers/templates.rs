@@ -155,8 +155,7 @@ impl Offers {
 
     /// The traits by which offers state that ports can be published.
     pub(super) fn ingress_offered(&self) -> Vec<String> {
-        let Some(settings) = &self.config.ingress else { return Vec::new() };
-        settings.traits.iter().cloned().chain(["ingress=tcp".to_owned()]).collect()
+        self.config.ingress.as_ref().map(|settings| settings.traits.clone()).unwrap_or_default()
     }
 
     /// Refuses an offer that says it is interruptible and cannot be.

@@ -163,7 +163,9 @@ fn step(old: (&OfferTerms, &OfferPolicy), new: (&OfferTerms, &OfferPolicy), of_h
     let ((old, old_policy), (new, policy)) = (old, new);
     let rates = Rates::of(&new.traits).unwrap_or_default().to_trait();
     let mut traits = new.traits.iter().filter(|one| *one != rates).chain(of_host.iter().map(String::as_str));
-    if old.unit != new.unit || !traits.all(|one| old.traits.contains(one)) {
+    let has_lost_ingress =
+        old.traits.iter().any(|one| one.starts_with("ingress=") && !of_host.iter().any(|it| it == one));
+    if old.unit != new.unit || has_lost_ingress || !traits.all(|one| old.traits.contains(one)) {
         return Step::Post;
     }
     let has_price = policy.price.is_some() || old.price_per_second == new.price_per_second;
@@ -230,7 +232,7 @@ impl Card {
             _ => return "nobody else sells".to_owned(),
         };
         if is_followed {
-            format!("the same, {basis}")
+            format!("these prices are {basis}")
         } else {
             format!("{}, {basis}", Rates::from(market.rates))
         }
@@ -318,6 +320,12 @@ mod tests {
         assert_eq!(to(terms(5, 2, &["rates=5:0:1"]), "tiny"), Step::Change);
         assert_eq!(to(terms(5, 2, &["rates=5:0:0", "region=us"]), "tiny"), Step::Post);
         assert_eq!(to(terms(5, 2, &["rates=5:0:0"]), "docker"), Step::Post);
+        let open = terms(5, 2, &["rates=5:0:0", "ingress=tcp"]);
+        let plain = terms(5, 2, &["rates=5:0:0"]);
+        let ingress = ["ingress=tcp".to_owned()];
+        assert_eq!(step((&plain, &fixed), (&plain, &fixed), &ingress), Step::Post);
+        assert_eq!(step((&open, &fixed), (&plain, &fixed), &ingress), Step::Keep);
+        assert_eq!(step((&open, &fixed), (&plain, &fixed), &[]), Step::Post);
 
         let mut by_rule = OfferPolicy::default();
         by_rule.price = Some(PriceRule::Fixed("$1/h".parse().unwrap()));

@@ -41,6 +41,11 @@ impl Draft {
         Ok(())
     }
 
+    /// Adds an empty table below `[provider]`, with a header of its own, so that the owner can add tables below it.
+    pub(super) fn add_table(&mut self, path: &str) {
+        self.text = format!("{}\n\n[provider.{path}]\n", self.text.trim_end());
+    }
+
     /// The value at a path below `[provider]`.
     pub(super) fn get(&self, path: &[&str]) -> Option<toml::Value> {
         let all: toml::Table = toml::from_str(&self.text).ok()?;
