@@ -2,7 +2,7 @@
 # The agent that runs a job's tasks in one machine. It needs no more than BusyBox. docs/design/workloads.md describes the protocol.
 # A process takes milliseconds under emulation, so few are started for each task.
 set -u
-readonly LOG_BYTES=32768 BLOCK=1048576 CGROUPS=/sys/fs/cgroup SHARED=bundle/files
+readonly LOG_BYTES=32768 BLOCK=1048576 CGROUPS=/sys/fs/cgroup SHARED=bundle/files CONTAINER_MARK=/run/systemd/container
 # With fewer free blocks the disk counts as full. A home of more KiB is not copied for each task.
 readonly MIN_BLOCKS=1024 MAX_HOME=4096
 
@@ -198,8 +198,9 @@ watch_disk() { while sleep 2; do relieve; done; }
 
 # How many processes the kernel has killed for memory, as $kills: in the worker's cgroup, or else in the machine.
 count_kills() {
-  counts=$cgroup/memory.events
-  [ -e "$counts" ] || counts=/proc/vmstat
+  for counts in "$cgroup/memory.events" "$CGROUPS/memory.events" /proc/vmstat; do [ ! -e "$counts" ] || break; done
+  # In a machine that is a container, the kernel's own counter includes the other tenants' processes.
+  [ "$counts" != /proc/vmstat ] || [ ! -e "$CONTAINER_MARK" ] || return 0
   while read -r name kills && [ "$name" != oom_kill ]; do :; done <"$counts"
 }
 

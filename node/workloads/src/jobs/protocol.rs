@@ -152,3 +152,38 @@ pub(super) fn run_order(
     }
     Ok(order)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, process::Command};
+
+    use super::AGENT;
+
+    /// What the agent's `count_kills` makes of a count of -1, with these files.
+    fn kills_with(files: &[(&str, &str)]) -> i64 {
+        let dir = tempfile::tempdir().unwrap();
+        for folder in ["worker", "machine"] {
+            fs::create_dir(dir.path().join(folder)).unwrap();
+        }
+        for (name, text) in files {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let body = AGENT.script.split_once("\ncount_kills() {").unwrap().1.split_once("\n}\n").unwrap().0;
+        let script = format!(
+            "cgroup=worker CGROUPS=machine CONTAINER_MARK=mark kills=-1\ncount() {{{body}\n}}\ncount; echo $kills"
+        );
+        let output = Command::new("sh").args(["-c", &script]).current_dir(dir.path()).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().trim().parse().unwrap()
+    }
+
+    #[test]
+    fn kills_in_other_tenants_containers_are_not_counted() {
+        let worker = ("worker/memory.events", "oom 9\noom_kill 1\n");
+        let machine = ("machine/memory.events", "oom 9\noom_kill 2\n");
+        let mark = ("mark", "lxc");
+        assert_eq!(kills_with(&[worker, machine, mark]), 1);
+        assert_eq!(kills_with(&[machine, mark]), 2);
+        assert_eq!(kills_with(&[mark]), -1);
+        assert!(kills_with(&[]) >= 0);
+    }
+}
