@@ -41,8 +41,6 @@ struct Host {
     fail_provision: VecDeque<AdapterError>,
     fail_check: Option<AdapterError>,
     allows_confidential: bool,
-    flows: Vec<Flow>,
-    flow_gaps: Vec<FlowGap>,
 }
 
 #[derive(Debug)]
@@ -68,8 +66,6 @@ impl FakeHost {
             fail_provision: VecDeque::new(),
             fail_check: None,
             allows_confidential: false,
-            flows: Vec::new(),
-            flow_gaps: Vec::new(),
         };
         Self { inner: Arc::new(Mutex::new(host)) }
     }
@@ -95,16 +91,6 @@ impl FakeHost {
     /// Accepts manifests with a launch document from now on. Their machines are like any other, and have no agent.
     pub fn allow_confidential(&self) {
         self.lock().allows_confidential = true;
-    }
-
-    /// Records that a machine has contacted something.
-    pub fn add_flow(&self, flow: Flow) {
-        self.lock().flows.push(flow);
-    }
-
-    /// Records that entries were dropped.
-    pub fn add_flow_gap(&self, gap: FlowGap) {
-        self.lock().flow_gaps.push(gap);
     }
 
     /// How many times a machine was started (again).
@@ -336,14 +322,15 @@ impl Backend for FakeAdapter {
     }
 }
 
+/// Its machines contact nothing.
 #[async_trait]
 impl FlowLog for FakeAdapter {
     async fn take_flows(&self) -> Result<Vec<Flow>, AdapterError> {
-        Ok(std::mem::take(&mut self.host.lock().flows))
+        Ok(Vec::new())
     }
 
     fn take_flow_gaps(&self) -> Vec<FlowGap> {
-        std::mem::take(&mut self.host.lock().flow_gaps)
+        Vec::new()
     }
 }
 
