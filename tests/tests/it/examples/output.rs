@@ -2,7 +2,8 @@
 //!
 //! Each shown line must be on the screen, in the same order. A page may leave lines out. What differs from run to run
 //! is not compared: the spacing, words that begin with a digit, and long words with a digit in them, such as ids and
-//! URLs. A line that is only a whole number is a result, and is compared exactly. The word `…` stands for any words.
+//! URLs, and providers' generated names. A line that is only a whole number is a result, and is compared exactly. The
+//! word `…` stands for any words.
 
 /// Shorter words with a digit are names, such as `web1`.
 const SHORTEST_ID: usize = 8;
@@ -27,6 +28,12 @@ fn is_shown_as(printed: &str, shown: &str) -> bool {
 fn shape(line: &str) -> Vec<&str> {
     let mut words: Vec<_> =
         line.split_whitespace().map(|word| if varies(word) { VARYING } else { word }).collect();
+    for (at, pair) in line.split_whitespace().collect::<Vec<_>>().windows(2).enumerate() {
+        // A provider's name, as in `calm-heron 0xB6A8`, follows from its address.
+        if pair[0].contains('-') && pair[1].starts_with("0x") {
+            words[at] = VARYING;
+        }
+    }
     words.dedup_by(|word, before| *word == VARYING && *before == VARYING);
     words
 }
@@ -64,6 +71,7 @@ fn lacks(shown: &str, screen: &str) -> Option<String> {
 fn amounts_ids_times_and_spacing_may_differ() {
     let screen = "waiting\n NAME  ID        COST       ENDS\n web1  0x9eadc9c4  0.25 CTK  in 9m 58s\ndone\n";
     assert_eq!(lacks(" NAME ID COST ENDS\n web1 0x11… 3 CTK in 10m", screen), None);
+    assert_eq!(lacks("by calm-heron 0xB6A8", "by easy-koala 0x0000"), None);
     assert_eq!(lacks("waiting\n…\n web1 … CTK …\n\ndone", screen), None);
 }
 

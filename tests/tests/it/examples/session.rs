@@ -255,6 +255,8 @@ impl Session {
             }
             Action::Until(command) => self.wait_until(command)?,
             Action::Let { word, command } => {
+                // The command may name the word that it defines anew.
+                self.placeholders.remove(word);
                 let output = self.capture(&self.home, command)?;
                 let value = String::from_utf8_lossy(&output.stdout).trim().to_owned();
                 let is_line = output.status.success() && value.lines().count() == 1;

@@ -21,7 +21,7 @@ fn dialogue(command: &str) -> &'static [(&'static str, &'static str)] {
     let words: Vec<&str> = command.split_whitespace().take_while(|word| *word != "#").collect();
     match words[..] {
         ["sublet", "ssh", _] => &[("# ", "uname -s\n"), ("Linux", "exit\n")],
-        ["sublet", "node", "run"] => &[("is up;", CTRL_C)],
+        ["sublet", "node", "run", ..] => &[("is up;", CTRL_C)],
         ["sublet", "top"] => &[("free in the Market", "q")],
         ["sublet", "lease", "console", _] => &[("connected;", "\x1d")],
         ["sublet", "forward", ..] | ["sublet", "lease", "forward", ..] => &[("until Ctrl-C", CTRL_C)],
