@@ -17,6 +17,7 @@ use serde_json::Value;
 use sublet_api::{
     client::{ClientError, UNREACHABLE},
     private_market::names,
+    providers::short_name,
 };
 use sublet_market::{
     amount::{format_about, format_hourly, format_monthly},
@@ -243,6 +244,15 @@ impl Room {
     pub(crate) fn account(self, account: Address) -> String {
         if self.is_wide() { account.to_string() } else { who(account) }
     }
+
+    /// A provider in a list: a member's name, or else its short name with its address or the first digits of that.
+    pub(crate) fn provider(self, provider: Address) -> String {
+        if let Some(name) = names::of(provider).filter(|_| !self.is_wide()) {
+            return name;
+        }
+        let digits = if self.is_wide() { usize::MAX } else { "0x1234".len() };
+        format!("{} {}", short_name(provider), provider.to_string().chars().take(digits).collect::<String>())
+    }
 }
 
 /// A lease's rate in short: `9 CTK/h`, or `reserved`.
@@ -273,6 +283,11 @@ pub(crate) fn lower_case(state: impl Debug) -> String {
 /// A value that may be missing, as a cell of a table.
 pub(crate) fn or_empty(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// The provider, if there is one, in a table that has no wide form.
+pub(crate) fn provider_cell(provider: Option<Address>) -> String {
+    or_empty(provider.map(|provider| Room::of(USUAL_COLUMNS).provider(provider)))
 }
 
 /// A member of a private market by its name, and any other account in [`short`].

@@ -7,7 +7,6 @@ use sublet_api::{
 };
 use sublet_market::amount::format_duration;
 
-use super::provider;
 use crate::{
     context::Context,
     ids,
@@ -77,7 +76,7 @@ pub(super) fn list(room: Room, bids: &[FullBid]) -> String {
         .optional("machine", 2, |bid| if bid.units == 1 { describe(&bid.unit) } else { wanted(bid) })
         .optional("price", 1, |bid| hourly(bid.rate.unwrap_or(bid.max_rate), bid.is_reserved()))
         .optional("for", 3, |bid| format_duration(bid.duration.into()))
-        .optional("provider", 4, |bid| bid.provider.map(|it| provider::label(it, room)).unwrap_or_default())
+        .optional("provider", 4, |bid| bid.provider.map(|it| room.provider(it)).unwrap_or_default())
         .or("no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`")
 }
 
@@ -90,7 +89,7 @@ pub(super) fn show(bid: &FullBid) -> String {
         .row("for", format_duration(bid.duration.into()))
         .row("budget", bid.budget.about())
         .row("valid until", time(bid.valid_until))
-        .rows("provider", bid.provider.map(|provider| provider::label(provider, Room::wide())))
+        .rows("provider", bid.provider.map(|provider| Room::wide().provider(provider)))
         .rows("price", bid.rate.map(price))
         .rows("settled in", bid.settle_tx)
         .rows("ended because", &bid.failure)

@@ -26,7 +26,7 @@ use crate::{
     ask::{confirm, confirm_at_terminal},
     context::{Context, optional},
     findings,
-    output::{daily, lower_case, note, short},
+    output::{daily, lower_case, note, provider_cell, short},
     table::{Facts, Table},
     values::{Id, time},
 };
@@ -344,7 +344,7 @@ fn machine_table(deployment: &FullDeployment) -> Table<&DeployedMachineInfo> {
             DeployedMachineState::Up => "up, to be replaced",
             DeployedMachineState::Leaving => "leaving",
         })
-        .column("provider", |machine| machine.provider.as_ref().map(short).unwrap_or_default())
+        .column("provider", |machine| provider_cell(machine.provider))
         .column("price", |machine| format_hourly(machine.rate))
         .column("lease", |machine| short(&machine.lease))
 }

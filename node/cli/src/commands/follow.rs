@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use super::{
     bid_text::{cancelled, decline, explain, posted, running},
-    confidential, provider,
+    confidential,
 };
 use crate::{
     ask,
@@ -275,7 +275,7 @@ impl Progress {
 
 /// Who provides the machine at which price, once that is known.
 pub(super) fn accepted(bid: &FullBid) -> Option<String> {
-    let provider = provider::label(bid.provider?, Room::of_terminal());
+    let provider = Room::of_terminal().provider(bid.provider?);
     Some(match bid.rate? {
         _ if bid.is_reserved() => format!("the provider is {provider}"),
         rate => format!("the provider is {provider}, at {}", format_hourly(rate)),

@@ -15,7 +15,6 @@ use sublet_market::{
     manifest::{is_own, split_image},
 };
 
-use super::provider;
 use crate::{
     context::Context,
     ids,
@@ -183,7 +182,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
         .optional("private address", 8, |lease| or_empty(lease.extras.private_address))
         .optional("role", 9, |lease| lower_case(lease.role))
         .optional("with", 10, |lease| match lease.role {
-            Role::Buyer => provider::label(lease.provider, room),
+            Role::Buyer => room.provider(lease.provider),
             Role::Provider => room.account(lease.buyer),
         });
     let mut lines = vec![table.sparse().to_string()];

@@ -15,7 +15,7 @@ use super::{
     bid_text::{posted, running},
     follow::{self, Wait},
     machine::starting::explained,
-    price_limit, provider, quote,
+    price_limit, quote,
 };
 use crate::{
     ask::{can_ask, confirm, confirm_at_terminal},
@@ -112,7 +112,7 @@ impl Migrate {
 
     /// Where the machine goes and what it may cost there, beside its present rate.
     fn describe(&self, rate: Option<u64>, max_rate: u64) -> String {
-        let to = self.to.map(|to| provider::label(to, Room::of_terminal()));
+        let to = self.to.map(|to| Room::of_terminal().provider(to));
         let now = rate.map(|rate| format!("; it costs {} now", format_hourly(rate)));
         format!(
             "migrating {} to {}, for at most {}{}",

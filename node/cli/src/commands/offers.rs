@@ -21,7 +21,7 @@ use sublet_market::{
     sla::{Percent, Uptime},
 };
 
-use super::{dollars, offer_text::details, price_limit, provider, provider_record::hours};
+use super::{dollars, offer_text::details, price_limit, provider_record::hours};
 use crate::{
     context::{Context, optional},
     ids,
@@ -161,7 +161,7 @@ pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]
     let needs_series = !remarks.is_empty() || offers.iter().any(|offer| offer.mine);
     let table = Table::within(room, offers)
         .optional("series", if needs_series { 0 } else { 3 }, |it| series(it, room))
-        .optional("provider", 2, |it| if it.mine { "me".into() } else { provider::label(it.provider, room) })
+        .optional("provider", 2, |it| if it.mine { "me".into() } else { room.provider(it.provider) })
         .column("size", |it| values::size(&it.terms.unit, room))
         .column("price", |it| match it.terms.price_per_second {
             price if it.terms.unit == sublet_market::storage::UNIT => format_monthly(price),

@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use alloy_primitives::Address;
 use clap::Subcommand;
-use sublet_api::{extras::FullDrain, private_market::names, providers::short_name, types::RemainingMachine};
+use sublet_api::{extras::FullDrain, types::RemainingMachine};
 
 use super::provider_record;
 use crate::{
@@ -106,15 +105,6 @@ impl Provider {
             Self::Incus(command) => Box::pin(command.run(context)).await,
         }
     }
-}
-
-/// A provider in a list: its short name, and its address or the first digits of that.
-pub(super) fn label(provider: Address, room: Room) -> String {
-    if let Some(name) = names::of(provider).filter(|_| !room.is_wide()) {
-        return name;
-    }
-    let digits = if room.is_wide() { usize::MAX } else { "0x1234".len() };
-    format!("{} {}", short_name(provider), provider.to_string().chars().take(digits).collect::<String>())
 }
 
 /// How often the machines that are left are polled.

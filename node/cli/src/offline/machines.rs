@@ -163,7 +163,7 @@ fn text(room: Room, life: &Life) -> String {
     let table = Table::within(room, &life.places)
         .column("since", |place| place.since.map_or_else(|| "not yet".to_owned(), time))
         .column("until", |place| place.until.map_or_else(|| "now".to_owned(), time))
-        .column("provider", |place| room.account(place.provider))
+        .column("provider", |place| room.provider(place.provider))
         .column("lease", |place| room.hex(place.lease))
         .optional("charged", 1, |place| about(place.charged.0))
         .optional("record", 2, |place| place.record.as_ref().map(|it| room.hex(it.tx)).unwrap_or_default())

@@ -35,7 +35,7 @@ pub(super) fn held(room: Room, all: &[ReservationInfo]) -> String {
         .column("free", |one| one.free)
         .optional("from (UTC)", 1, |one| minute(one.start))
         .column("until", |one| minute(one.end))
-        .optional("provider", 2, |one| room.account(one.series.provider))
+        .optional("provider", 2, |one| room.provider(one.series.provider))
         .or("this account holds no reservation: `sublet reserve offers` shows what is on sale");
     let taken: Vec<String> = all.iter().flat_map(taken).collect();
     if taken.is_empty() { table } else { format!("{table}\n\n{}", taken.join("\n")) }
@@ -66,7 +66,7 @@ pub(super) fn offers(room: Room, all: &[ReservationOffer]) -> String {
         .column("price", |one| hourly(one.price))
         .optional("seller", 1, |one| one.seller.map_or_else(|| "provider".to_owned(), |it| room.hex(it)))
         .optional("return", 2, |one| format!("{} %", Percent(one.series.return_bps)))
-        .optional("provider", 4, |one| room.account(one.series.provider))
+        .optional("provider", 4, |one| room.provider(one.series.provider))
         .optional("images", 5, |one| images(&one.series))
         .or("no reservation is on sale: a provider issues them with `sublet reserve issue`")
 }

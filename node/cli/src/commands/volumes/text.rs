@@ -7,7 +7,7 @@ use sublet_market::amount::{format_duration, format_monthly};
 
 use crate::{
     ids,
-    output::{lower_case, or_empty, short},
+    output::{lower_case, or_empty, provider_cell},
     table::{Facts, Table},
     values,
 };
@@ -45,7 +45,7 @@ fn storage(VolumeInfo { settings, storage, .. }: &VolumeInfo) -> Option<String> 
 fn copy_table(copies: &[CopyInfo]) -> Table<&CopyInfo> {
     Table::of(copies)
         .column("lease", |copy| ids::called(copy.lease, None))
-        .column("provider", |copy| or_empty(copy.provider.as_ref().map(short)))
+        .column("provider", |copy| provider_cell(copy.provider))
         .column("state", |copy| lower_case(copy.state))
         .column("price", |copy| or_empty((copy.rate.0 > 0).then(|| monthly(copy.rate.0))))
         .column("paid until", |copy| or_empty((copy.paid_until > 0).then(|| values::time(copy.paid_until))))

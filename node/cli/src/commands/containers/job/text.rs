@@ -4,7 +4,7 @@ use sublet_api::jobs::{JobInfo, JobState, TaskInfo, TaskLog};
 use sublet_market::amount::{format_about, format_duration};
 
 use crate::{
-    output::{lower_case, or_empty, short},
+    output::{lower_case, or_empty, provider_cell, short},
     table::{Facts, Table},
     values,
 };
@@ -53,7 +53,7 @@ pub(super) fn shown(job: &JobInfo, failed: &[TaskInfo]) -> Facts {
         .row("tasks", counts(job))
         .rows("pool", (job.leases > 0).then(|| format!("{}, {} task(s) running", machines(job), job.running)))
         .rows("time left", job.seconds_left.map(|seconds| format!("about {}", format_duration(seconds))))
-        .row("spent", format!("{} of {}", job.spent.about(), job.budget))
+        .row("cost", format!("{} of {}", job.spent.about(), job.budget))
         .row(
             "results",
             match job.out.as_str() {
@@ -74,7 +74,7 @@ pub(super) fn tasks(all: &[TaskInfo]) -> Table<&TaskInfo> {
     Table::of(all)
         .column("task", |task| &task.name)
         .column("state", |task| lower_case(task.state) + if task.verified { ", verified" } else { "" })
-        .column("provider", |task| task.provider.as_ref().map(short).unwrap_or_default())
+        .column("provider", |task| provider_cell(task.provider))
         .column("time", |task| task.millis.map(|it| format_duration(it.div_ceil(1_000))).unwrap_or_default())
         .column("result", |task| task.problem.clone().unwrap_or_else(|| task.outputs.join(" ")))
 }
