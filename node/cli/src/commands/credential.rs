@@ -203,11 +203,13 @@ impl CredentialCommand {
                 let body = AddCredential { jwt: read(&file)? };
                 let added = context.client()?.add_credential(&body).await?;
                 context.output.print(&added, |added| {
-                    format!(
-                        "{}\n\nlet buyers see it:  sublet offer post --trait {} …",
-                        described(added),
-                        added.named
-                    )
+                    // Hidden claims follow the token, each after a tilde.
+                    let next = if added.jwt.contains('~') {
+                        format!("show some of its claims:  sublet credential present {} …", added.id)
+                    } else {
+                        format!("let buyers see it:  sublet offer post --trait {} …", added.named)
+                    };
+                    format!("{}\n\n{next}", described(added))
                 })
             }
             Self::List => {
