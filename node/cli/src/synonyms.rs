@@ -104,8 +104,8 @@ mod tests {
     fn the_usual_word_and_the_released_one_do_the_same() {
         for (usual, released) in [
             (
-                "rent --cpus 2 -m 1GiB -e A=1 --private-network a",
-                "rent --vcpus 2 --memory 1GiB --env A=1 --net a",
+                "rent --name b --cpus 2 -m 1GiB -e A=1 --private-network a",
+                "rent --name b --vcpus 2 --memory 1GiB --env A=1 --net a",
             ),
             ("run --vcpus 2 --prepay 2h nginx", "run --cpus 2 --paid-ahead 2h nginx"),
             ("deploy apply a.yaml --max-rate 2/h", "deploy apply a.yaml --max-price 2/h"),

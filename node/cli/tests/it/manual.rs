@@ -10,18 +10,26 @@ use clap::{CommandFactory as _, error::ErrorKind};
 use sublet::Cli;
 
 /// What stands for a value in examples, and a value.
-const PLACES: [(&str, &str); 7] = [
+const PLACES: [(&str, &str); 11] = [
     ("RESERVATION", "3:0-24"),
     ("ID", "0x9eadc9c4d523dee2c9222ed7c1e579b50067541757da8b46f5c02f1bec55ba0c"),
     ("PEERID", "12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
     ("ADDRESS", "0x72195ff0550661D38DA550c0e87Fe15C22f480ef"),
+    ("ISSUER", "did:web:example.org"),
+    ("TRAIT", "region=eu"),
+    ("PROPOSAL", "0x3b9c0027"),
+    (
+        "SIGNATURE",
+        "1800126937:0x71ad0869c038cd09b8c20a867637142ab3db0a45e84f590e39580082f15742186e5e641185e46938a2b2950038e94a01aba781c67429e4b30cf969b963a2724e1c",
+    ),
     ("SERIES", "6506b9fcbd51b97a"),
     ("URL", "https://rpc.example.org"),
     ("MULTIADDR", "/ip4/192.0.2.7/tcp/4001/p2p/12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
 ];
 
 /// Other words for an address.
-const ACCOUNTS: [&str; 7] = ["0xKEY", "PROVIDER", "ORG", "COLLEAGUE", "ADA", "BEN", "CLEO"];
+const ACCOUNTS: [&str; 10] =
+    ["0xKEY", "KEY", "MAKER", "PROVIDER", "ORG", "COLLEAGUE", "ADA", "BEN", "CLEO", "DORA"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
@@ -47,12 +55,17 @@ fn prose(text: &str) -> String {
     text.split("\n```").step_by(2).collect()
 }
 
-/// The commands of a page's blocks, each in one line.
+/// The commands of a page's blocks, each in one line. In a block with prompts, the other lines are output.
 fn commands(text: &str) -> Vec<String> {
     let blocks = text.split("\n```").skip(1).step_by(2);
-    let whole = blocks.map(|block| block.replace("\\\n", " ")).collect::<Vec<_>>().join("\n");
-    let typed = whole.lines().map(|line| line.split_once("$ ").map_or(line, |(_, command)| command));
-    typed.filter_map(ours).collect()
+    let of_block = |block: &str| -> Vec<String> {
+        let whole = block.replace("\\\n", " ");
+        let bare = |line| (!whole.contains("$ ")).then_some(line);
+        let typed =
+            whole.lines().filter_map(|line| line.split_once("$ ").map(|(_, command)| command).or(bare(line)));
+        typed.filter_map(ours).collect()
+    };
+    blocks.flat_map(of_block).collect()
 }
 
 /// The commands that a page's sentences and tables name. What ends with a version is the prefix of a signed message.
@@ -75,6 +88,7 @@ fn words(line: &str) -> Vec<String> {
             _ if quote.is_some() => word.push(c),
             '"' | '\'' => (quote, begun) = (Some(c), true),
             '#' | '>' | '<' | '|' | '&' | '…' if !begun => break,
+            ';' => break,
             ' ' => {
                 if begun {
                     words.push(std::mem::take(&mut word));
@@ -104,6 +118,7 @@ fn refusal(command: &str, whole: bool) -> Option<clap::Error> {
 
 #[test]
 fn every_command_of_the_manual_is_one_that_the_binary_takes() {
+    sublet_api::private_market::names::adopt([(alloy_primitives::Address::ZERO, "ben".into())]);
     let (mut tried, mut wrong) = (0, Vec::new());
     for (page, text) in pages().into_iter().filter(|(page, _)| page != "docs/reference/commands.md") {
         let typed = commands(&text).into_iter().map(|command| (!command.contains('…'), command));

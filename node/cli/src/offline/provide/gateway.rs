@@ -87,7 +87,8 @@ mod tests {
 
     use super::*;
 
-    const PROVIDER: &str = "[provider.hypervisor]\nimages_dir = 'images'\ncapacity = { vcpus = 1, memory_mib = 512, disk_gib = 4 }\n";
+    const PROVIDER: &str = "[provider.hypervisor]\nimages_dir = 'images'\nstate_dir = 'machines'\n\
+                            capacity = { vcpus = 1, memory_mib = 512, disk_gib = 4 }\n";
 
     /// The host and the bind address of the ports, the domain, its listener and the number of functions.
     fn after(sections: &str, flags: &[&str]) -> String {
