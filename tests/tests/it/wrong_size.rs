@@ -77,42 +77,47 @@ async fn end_of(buyer: &NodeProcess, bid: &BidInfo) -> (EndReason, String) {
     (reason, bid.failure.unwrap_or_default())
 }
 
-#[tokio::test]
-async fn a_smaller_machine_is_closed_and_another_one_is_rejected() {
-    let (dir, mut net) = devnet().await;
-    let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
-    let buyer = configure(&mut net, &buyer, "[buyer]", "give_up_after = \"10s\"").await;
-    deposit(&buyer, BUYER_FUNDS).await.unwrap();
-    let (stingy, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
-    let qemu = other_qemu(dir.path().join("stingy"), MEMORY_OF_256_MIB, "160M");
-    configure(&mut net, &stingy, "[provider.hypervisor]", &qemu).await;
-    let (false_one, _) = add_seller(&mut net, &DORA, &images().unwrap()).await.unwrap();
-    let key = dir.path().join("key");
-    host_key(&key);
-    let from = "name=opt/sublet/hostkey,file=hostkey";
-    let to = format!("name=opt/sublet/hostkey,file={}", key.display());
-    let qemu = other_qemu(dir.path().join("false"), from, &to);
-    configure(&mut net, &false_one, "[provider.hypervisor]", &qemu).await;
-    let (binary, home) = (buyer.binary(), buyer.home().path());
-    until_offers(&buyer, 2).await;
+// The last poll decides how a lease ends, and on a busy host an emulated machine may greet too late for it.
+mod alone {
+    use super::*;
 
-    let posted = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.01 CTK/s", "--for", "10m"];
-    let cheap: BidInfo = json(binary, home, &posted).await.unwrap();
-    // Each sells one machine.
-    until("the first is taken", SOON, || async {
-        let bid: BidInfo = json(binary, home, &["bid", "show", &cheap.id.to_string()]).await?;
-        Ok(bid.provider)
-    })
-    .await
-    .unwrap();
-    let dear: BidInfo = json(binary, home, &posted).await.unwrap();
+    #[tokio::test]
+    async fn a_smaller_machine_is_closed_and_another_one_is_rejected() {
+        let (dir, mut net) = devnet().await;
+        let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
+        let buyer = configure(&mut net, &buyer, "[buyer]", "give_up_after = \"10s\"").await;
+        deposit(&buyer, BUYER_FUNDS).await.unwrap();
+        let (stingy, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
+        let qemu = other_qemu(dir.path().join("stingy"), MEMORY_OF_256_MIB, "160M");
+        configure(&mut net, &stingy, "[provider.hypervisor]", &qemu).await;
+        let (false_one, _) = add_seller(&mut net, &DORA, &images().unwrap()).await.unwrap();
+        let key = dir.path().join("key");
+        host_key(&key);
+        let from = "name=opt/sublet/hostkey,file=hostkey";
+        let to = format!("name=opt/sublet/hostkey,file={}", key.display());
+        let qemu = other_qemu(dir.path().join("false"), from, &to);
+        configure(&mut net, &false_one, "[provider.hypervisor]", &qemu).await;
+        let (binary, home) = (buyer.binary(), buyer.home().path());
+        until_offers(&buyer, 2).await;
 
-    let (reason, failure) = end_of(&buyer, &cheap).await;
-    assert_eq!(reason, EndReason::Closed, "{failure}");
-    assert!(failure.starts_with("the machine is not what is paid for: the machine has 1"), "{failure}");
-    assert!(failure.contains("MiB of memory, 256 MiB are paid for"), "{failure}");
-    let (reason, failure) = end_of(&buyer, &dear).await;
-    assert_eq!(reason, EndReason::Rejected, "{failure}");
-    assert!(failure.contains("another host key than the provider named"), "{failure}");
-    net.down().await.unwrap();
+        let posted = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.01 CTK/s", "--for", "10m"];
+        let cheap: BidInfo = json(binary, home, &posted).await.unwrap();
+        // Each sells one machine.
+        until("the first is taken", SOON, || async {
+            let bid: BidInfo = json(binary, home, &["bid", "show", &cheap.id.to_string()]).await?;
+            Ok(bid.provider)
+        })
+        .await
+        .unwrap();
+        let dear: BidInfo = json(binary, home, &posted).await.unwrap();
+
+        let (reason, failure) = end_of(&buyer, &cheap).await;
+        assert_eq!(reason, EndReason::Closed, "{failure}");
+        assert!(failure.starts_with("the machine is not what is paid for: the machine has 1"), "{failure}");
+        assert!(failure.contains("MiB of memory, 256 MiB are paid for"), "{failure}");
+        let (reason, failure) = end_of(&buyer, &dear).await;
+        assert_eq!(reason, EndReason::Rejected, "{failure}");
+        assert!(failure.contains("another host key than the provider named"), "{failure}");
+        net.down().await.unwrap();
+    }
 }
