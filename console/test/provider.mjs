@@ -173,7 +173,11 @@ export const selling = [
     const monthly = await number(page.getByTestId('monthly'));
     await picture(page, 'selling');
     // Leaves less than the bonds of a full host need, so that the page deposits.
-    if (process.env.ALL) await net.at(home, 'wallet', 'withdraw', String(await free()), '--yes');
+    if (process.env.ALL) {
+      // The job's machines may be here, and the end of a lease returns its bond.
+      await until('the provider has no lease', 120, async () => (await json(net, home, 'lease', 'list')).every((lease) => lease.ended));
+      await net.at(home, 'wallet', 'withdraw', String(await free()), '--yes');
+    }
     await page.getByLabel('A vCPU').fill('much');
     assert(await page.getByRole('button', { name: /start selling/i }).isDisabled());
     await page.getByLabel('A vCPU').fill('0.36');
