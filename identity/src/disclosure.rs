@@ -118,6 +118,12 @@ pub(crate) fn split(text: &str) -> (&str, &str) {
     text.find('~').map_or((text, ""), |at| text.split_at(at))
 }
 
+/// Whether a credential is an SD-JWT, whose subject shows its claims one by one.
+#[must_use]
+pub fn hides_claims(credential: &str) -> bool {
+    !split(credential).1.is_empty()
+}
+
 /// A credential with those of its hidden claims that have these names, with all inside and around them, and no others.
 ///
 /// # Errors

@@ -6,6 +6,7 @@ use crate::{
     Credential, Did, Expected, Refusal, Unsigned, WebKeys,
     claims::{self, texts},
     credential::party,
+    hides_claims,
     jwt::Jwt,
     key_binding,
 };
@@ -39,7 +40,7 @@ impl Presentation {
     ) -> Result<Unsigned, Refusal> {
         let shown = credentials.iter().map(|text| {
             let [hidden, open] = ENVELOPES;
-            let envelope = if text.contains('~') { hidden } else { open };
+            let envelope = if hides_claims(text) { hidden } else { open };
             json!({
                 "@context": "https://www.w3.org/ns/credentials/v2",
                 "id": format!("{envelope}{text}"),

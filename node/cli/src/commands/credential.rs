@@ -203,8 +203,7 @@ impl CredentialCommand {
                 let body = AddCredential { jwt: read(&file)? };
                 let added = context.client()?.add_credential(&body).await?;
                 context.output.print(&added, |added| {
-                    // Hidden claims follow the token, each after a tilde.
-                    let next = if added.jwt.contains('~') {
+                    let next = if sublet_identity::hides_claims(&added.jwt) {
                         format!("show some of its claims:  sublet credential present {} …", added.id)
                     } else {
                         format!("let buyers see it:  sublet offer post --trait {} …", added.named)

@@ -144,6 +144,7 @@ fn uptime(found: &LeaseUptime) -> String {
         .row("attested uptime", Uptime::from(found.uptime))
         .row("credited slots", found.credited)
         .row("slots", found.slots.iter().map(sign).collect::<String>())
+        .sparse()
         .to_string()
 }
 

@@ -60,7 +60,8 @@ fn commands(text: &str) -> Vec<String> {
     let blocks = text.split("\n```").skip(1).step_by(2);
     let of_block = |block: &str| -> Vec<String> {
         let whole = block.replace("\\\n", " ");
-        let bare = |line| (!whole.contains("$ ")).then_some(line);
+        let has_prompts = whole.contains("$ ");
+        let bare = |line| (!has_prompts).then_some(line);
         let typed =
             whole.lines().filter_map(|line| line.split_once("$ ").map(|(_, command)| command).or(bare(line)));
         typed.filter_map(ours).collect()

@@ -37,37 +37,39 @@ pub(super) fn parse(text: &str) -> Result<Gateway, String> {
     Ok(Gateway { domain, port })
 }
 
-impl Gateway {
-    /// Names below `localhost` lead only here, so nobody else gets a way in.
-    fn is_local(&self) -> bool {
-        self.domain.ends_with(".localhost")
+/// The host of the published ports, and the address on which to listen.
+fn place_of(domain: &str) -> (String, IpAddr) {
+    if domain.ends_with(".localhost") {
+        // These names lead only here, so nobody else gets a way in.
+        (Ipv4Addr::LOCALHOST.to_string(), Ipv4Addr::LOCALHOST.into())
+    } else {
+        // The wildcard record covers this name, and may not cover the domain itself.
+        (format!("ports.{domain}"), Ipv4Addr::UNSPECIFIED.into())
     }
+}
 
+impl Gateway {
     /// Writes it into the draft. What the owner has set besides the domain and the port stays.
     pub(super) fn prepare(&self, draft: &mut Draft) -> anyhow::Result<()> {
         let before = draft.provider()?.ingress;
         let http = before.as_ref().and_then(|ingress| ingress.http.as_ref());
-        let own_ip = IpAddr::from(if self.is_local() { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED });
-        // The wildcard record covers this name, and may not cover the domain itself.
-        let host = if self.is_local() { own_ip.to_string() } else { format!("ports.{}", self.domain) };
-        let is_moved = http.is_some_and(|http| http.domain != self.domain);
+        let (host, own_ip) = place_of(&self.domain);
         // A host that this flag has written follows the domain.
-        let has_derived_host = before.as_ref().zip(http).is_some_and(|(ingress, http)| {
-            ingress.host == format!("ports.{}", http.domain)
-                || (ingress.host == "127.0.0.1" && http.domain.ends_with(".localhost"))
+        let follows = before.as_ref().zip(http).is_some_and(|(ingress, http)| {
+            http.domain != self.domain && ingress.host == place_of(&http.domain).0
         });
         if before.is_none() {
             draft.add_table("ingress");
             draft.set(&["ingress", "ports"], Some(PUBLISHED_PORTS))?;
         }
-        if before.is_none() || (is_moved && has_derived_host) {
+        if before.is_none() || follows {
             draft.set(&["ingress", "host"], Some(host))?;
             draft.set(&["ingress", "listen"], Some(own_ip.to_string()))?;
         }
         if http.is_none() {
             draft.add_table("ingress.http");
         }
-        let ip = http.filter(|_| !is_moved || !has_derived_host).map_or(own_ip, |http| http.listen.ip());
+        let ip = http.filter(|_| !follows).map_or(own_ip, |http| http.listen.ip());
         let port =
             self.port.map(NonZeroU16::get).or(http.map(|http| http.listen.port())).unwrap_or(DEFAULT_PORT);
         draft.set(&["ingress", "http", "domain"], Some(self.domain.as_str()))?;
