@@ -11,7 +11,7 @@ use sublet_tests::{
     images,
 };
 
-use crate::support::{SOON, ask, devnet, metrics_page, told, until_active, until_offers};
+use crate::support::{SOON, ask, devnet, metrics_page, told, until_active, until_ended, until_offers};
 
 /// Nobody can answer, so it is not done; the reason names the price.
 fn assert_asked(outcome: &Outcome, price: &str) {
@@ -69,12 +69,7 @@ async fn nothing_is_forfeited_without_a_question_and_a_lease_outlives_its_buyers
 
     let buyer = net.restart("buyer", None).unwrap();
     buyer.wait_until_up().await.unwrap();
-    let ended = until("the end is not known", SOON, async || {
-        let lease = told(&buyer, &["lease", "show", id]).await;
-        Ok((lease["state"] == "ended").then_some(lease))
-    })
-    .await
-    .unwrap();
+    let ended = until_ended(&buyer, id).await;
     assert_eq!(ended["access"], serde_json::Value::Null, "there is nothing to reach any more");
     assert_eq!(told(&buyer, &["bill"]).await["total"], bill["total"]);
     net.down().await.unwrap();
