@@ -173,11 +173,7 @@ export const selling = [
     const monthly = await number(page.getByTestId('monthly'));
     await picture(page, 'selling');
     // Leaves less than the bonds of a full host need, so that the page deposits.
-    if (process.env.ALL) {
-      // The job's machines may be here, and the end of a lease returns its bond.
-      await until('the provider has no lease', 120, async () => (await json(net, home, 'lease', 'list')).every((lease) => lease.ended));
-      await net.at(home, 'wallet', 'withdraw', String(await free()), '--yes');
-    }
+    if (process.env.ALL) await net.at(home, 'wallet', 'withdraw', String(await free()), '--yes');
     await page.getByLabel('A vCPU').fill('much');
     assert(await page.getByRole('button', { name: /start selling/i }).isDisabled());
     await page.getByLabel('A vCPU').fill('0.36');
@@ -190,8 +186,9 @@ export const selling = [
     await press(page, process.env.ALL ? 'Deposit and start selling' : 'Start selling');
     await page.getByTestId('trial').getByText('Buyers see this offer now').waitFor({ timeout: 60_000 });
     if (process.env.ALL) {
-      assert.equal(await free(), 1n);
-      await net.at(home, 'wallet', 'deposit', '15');
+      // The floor of 1 CTK, and the longest bond: an hour of the whole host, which has 4 vCPUs and 4 GiB, is 4.32 CTK.
+      assert.equal(await free(), 5n);
+      await net.at(home, 'wallet', 'deposit', '10');
     }
 
     await page.getByRole('link', { name: 'Your offers' }).click();
