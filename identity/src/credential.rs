@@ -55,7 +55,7 @@ pub struct Expected<'a> {
 /// The name of a credential: the SHA-256 of its JWT, whatever is disclosed behind that.
 #[must_use]
 pub fn credential_id(text: &str) -> B256 {
-    hash::sha256(disclosure::split(text).0.as_bytes())
+    hash::sha256(disclosure::open_part(text).as_bytes())
 }
 
 impl Credential {

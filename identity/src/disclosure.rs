@@ -118,6 +118,12 @@ pub(crate) fn split(text: &str) -> (&str, &str) {
     text.find('~').map_or((text, ""), |at| text.split_at(at))
 }
 
+/// A credential without the claims that its subject shows one by one.
+#[must_use]
+pub fn open_part(credential: &str) -> &str {
+    split(credential).0
+}
+
 /// Whether a credential is an SD-JWT, whose subject shows its claims one by one.
 #[must_use]
 pub fn hides_claims(credential: &str) -> bool {

@@ -7,7 +7,7 @@ use crate::{Did, did::WebDid, disclosure, jwt::Jwt, presentation};
 /// The web names among the issuers of a credential, or of the credentials in a presentation. Nothing is verified here.
 #[must_use]
 pub fn web_issuers(text: &str) -> Vec<WebDid> {
-    let first = |text: &str| Jwt::read(disclosure::split(text).0).ok().map(|jwt| jwt.payload);
+    let first = |text: &str| Jwt::read(disclosure::open_part(text)).ok().map(|jwt| jwt.payload);
     let Some(outer) = first(text) else { return Vec::new() };
     let inner = presentation::shown(outer.get("vp").and_then(Value::as_object).unwrap_or(&outer));
     let inner: Vec<_> = inner.unwrap_or_default().into_iter().filter_map(first).collect();

@@ -28,7 +28,7 @@ pub(crate) fn check(
     now: u64,
 ) -> Result<(), Refusal> {
     let wrong = |what: &str| Refusal::Malformed(format!("its key binding {what}"));
-    let (credential, proof) = (Jwt::read(disclosure::split(shown).0)?, Jwt::read(proof)?);
+    let (credential, proof) = (Jwt::read(disclosure::open_part(shown))?, Jwt::read(proof)?);
     let key = credential.payload.get("cnf").and_then(|cnf| cnf.get("jwk"));
     let key = Key::of_jwk(key.ok_or_else(|| wrong("has no key: its issuer has named none in cnf.jwk"))?);
     if !key.ok_or_else(|| wrong("has a key that is none of Ed25519, P-256 and secp256k1"))?.has_signed(&proof)

@@ -39,7 +39,7 @@ mod web;
 
 pub use self::credential::{Credential, Expected, credential_id};
 pub use self::did::{Did, DidError};
-pub use self::disclosure::{disclose, hides_claims};
+pub use self::disclosure::{disclose, hides_claims, open_part};
 pub use self::jwt::Unsigned;
 pub use self::presentation::{MAX_PRESENTED, Presentation, is_presentation};
 pub use self::reference::{KEY as REFERENCE_KEY, Reference};

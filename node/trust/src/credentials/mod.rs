@@ -46,8 +46,3 @@ impl Credentials {
         }
     }
 }
-
-/// A credential without the claims that its subject discloses one by one.
-fn open_part(jwt: &str) -> &str {
-    jwt.split('~').next().unwrap_or_default()
-}

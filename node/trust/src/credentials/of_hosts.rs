@@ -56,7 +56,9 @@ impl HostCredentials {
     async fn fetch(&self, node: B256, hash: B256) -> Result<Option<Vec<u8>>, EngineError> {
         if node == self.0.core.node {
             let held = self.0.core.store.get::<HeldCredential>(hash.as_slice())?;
-            return Ok(Some(held.map(|held| super::open_part(&held.jwt).into()).unwrap_or_default()));
+            return Ok(Some(
+                held.map(|held| sublet_identity::open_part(&held.jwt).into()).unwrap_or_default(),
+            ));
         }
         Ok(tokio::time::timeout(FETCH_LIMIT, self.0.core.p2p.credential(node, hash))
             .await

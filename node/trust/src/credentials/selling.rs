@@ -85,7 +85,7 @@ impl ProviderHook for Credentials {
         let mut shown = HashMap::new();
         for hash in named {
             if let Some(held) = store.get::<HeldCredential>(hash.as_slice())? {
-                shown.insert(held.id, super::open_part(&held.jwt).into());
+                shown.insert(held.id, sublet_identity::open_part(&held.jwt).into());
             }
         }
         self.core.p2p.show_credentials(shown);
