@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Processes whose command line names `dir`, as `pid command`.
+/// Processes whose command line names `dir`, or that work in it as an unconfined QEMU does, as `pid command`.
 pub fn processes_naming(dir: &Path) -> anyhow::Result<Vec<String>> {
     let needle = dir.to_string_lossy().into_owned();
     let mut found = Vec::new();
@@ -15,7 +15,8 @@ pub fn processes_naming(dir: &Path) -> anyhow::Result<Vec<String>> {
         // A process that ends while we look is what we want.
         let Ok(cmdline) = std::fs::read(entry.path().join("cmdline")) else { continue };
         let cmdline = String::from_utf8_lossy(&cmdline).replace('\0', " ");
-        if cmdline.contains(&needle) {
+        let works_there = std::fs::read_link(entry.path().join("cwd")).is_ok_and(|cwd| cwd.starts_with(dir));
+        if works_there || cmdline.contains(&needle) {
             found.push(format!("{name} {cmdline}"));
         }
     }
