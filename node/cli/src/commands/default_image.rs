@@ -1,17 +1,15 @@
 //! The image that `sublet rent` boots when none is named.
 
 use sublet_api::client::ApiClient;
-use sublet_infra::quote::QuoteRequest;
+use sublet_infra::{container::DOCKER_GPU, quote::QuoteRequest};
 
 use super::quote;
 
-/// Preferred to the flag's own default, the best first.
-const PREFERRED: [&str; 2] = ["debian-13", "debian-12"];
-/// What they need.
-const MIN_MEMORY_MIB: u32 = 256;
-const MIN_DISK_GIB: u32 = 2;
+/// Preferred to the flag's own default, the best first, with the MiB of memory and the GiB of disk that each needs. The first is
+/// the only one with a driver for GPUs, and is for machines that have some.
+const PREFERRED: [(&str, u32, u32); 3] = [(DOCKER_GPU, 512, 3), ("debian-13", 256, 2), ("debian-12", 256, 2)];
 
-/// The same request with the newest Debian that an offer has for it, and with enough disk for that.
+/// The same request with the best Debian that an offer has for it, and with enough disk for that.
 pub(super) async fn with_debian(
     client: &ApiClient,
     request: &QuoteRequest,
@@ -28,13 +26,15 @@ pub(super) async fn with_debian(
     Ok(None)
 }
 
-/// The same request with each Debian that its memory allows, the newest first, and with enough disk for that.
+/// The same request with each Debian that its memory allows, the best first, and with enough disk for that.
 pub(super) fn debian_requests(request: &QuoteRequest) -> impl Iterator<Item = QuoteRequest> {
-    let images = PREFERRED.into_iter().filter(|_| request.unit.memory_mib >= MIN_MEMORY_MIB);
-    images.map(|image| {
+    let images = PREFERRED.into_iter().filter(|&(image, memory_mib, _)| {
+        request.unit.memory_mib >= memory_mib && (image != DOCKER_GPU || request.unit.gpus > 0)
+    });
+    images.map(|(image, _, disk_gib)| {
         let mut debian = request.clone();
         debian.image = image.into();
-        debian.unit.disk_gib = request.unit.disk_gib.max(MIN_DISK_GIB);
+        debian.unit.disk_gib = request.unit.disk_gib.max(disk_gib);
         debian
     })
 }
@@ -52,5 +52,13 @@ mod tests {
         };
         assert_eq!(tried(512), [("debian-13".into(), 2), ("debian-12".into(), 2)]);
         assert_eq!(tried(128), []);
+    }
+
+    #[test]
+    fn a_machine_with_a_gpu_gets_the_image_with_its_driver_first() {
+        let mut request = QuoteRequest::default();
+        (request.unit.memory_mib, request.unit.gpus) = (512, 1);
+        let tried: Vec<_> = debian_requests(&request).map(|it| (it.image, it.unit.disk_gib)).collect();
+        assert_eq!(tried, [("docker-gpu".into(), 3), ("debian-13".into(), 2), ("debian-12".into(), 2)]);
     }
 }

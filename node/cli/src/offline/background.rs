@@ -262,7 +262,7 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
         );
     }
     context.output.print(&json!({ "stopped": pid }), |_| {
-        "the node has stopped; leased machines keep running and are still billed".to_owned()
+        "the node has stopped; any leased machines keep running and are still billed".to_owned()
     })
 }
 

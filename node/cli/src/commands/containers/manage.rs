@@ -204,6 +204,11 @@ fn listed(all: &[WorkloadInfo]) -> String {
         .column("kind", kind)
         .column("state", state)
         .column("release", |one| one.release.map(|number| number.to_string()).unwrap_or_default())
+        .column("replicas", |one| {
+            let serving = one.machines.iter().filter(|machine| machine.release.is_some()).count();
+            format!("{serving}/{}", one.replicas.max(1))
+        })
+        .only_if(all.iter().any(|one| one.replicas > 1))
         .column("addresses", |one| one.addresses.join(" "))
         .or("no containers: start one with `sublet run IMAGE` or `sublet compose up`")
         + &problems.collect::<String>()
@@ -239,6 +244,17 @@ mod tests {
     use clap::FromArgMatches as _;
 
     use super::*;
+
+    #[test]
+    fn a_list_counts_the_replicas_that_serve_if_a_workload_has_several() {
+        let (mut workload, mut serving) = (WorkloadInfo::default(), WorkloadMachine::default());
+        serving.release = Some(1);
+        (workload.replicas, workload.machines) = (1, vec![serving, WorkloadMachine::default()]);
+        assert!(!listed(std::slice::from_ref(&workload)).contains("REPLICAS"));
+        workload.replicas = 2;
+        let list = listed(&[workload]);
+        assert!(list.contains("REPLICAS") && list.contains(" 1/2"), "{list}");
+    }
 
     #[test]
     fn the_options_of_logs_reach_docker_as_text() {
